@@ -20,7 +20,7 @@ import msgspec
 Schema = dict[str, Any]
 
 PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean"}
-RENAMED = {"AuditEntry": "Act", "AuditEvent": "Act"}
+RENAMED = {"AuditEvent": "Act"}
 """Schemas that were published under another name than their struct has."""
 
 
@@ -48,17 +48,17 @@ def reference(name: str) -> Schema:
 
 
 def schema_name(shape: type) -> str:
-    name = shape.__name__.removesuffix("Shape")
+    name = shape.__name__.removesuffix("Schema")
     return RENAMED.get(name, name)
 
 
 def declared_shapes() -> dict[str, type]:
-    """Return the API's structs whose names end in `Shape`, by the names of their schemas."""
+    """Return the API's structs whose names end in `Schema`, by the names of their schemas."""
     shapes: dict[str, type] = {}
     import_module("dkronpy.agent.features")  # it loads the routes of dkronpy.api and of dkronpy.features
     for module in [module for name, module in sys.modules.items() if name.startswith("dkronpy.")]:
         for name, shape in inspect.getmembers(module, inspect.isclass):
-            if name.endswith("Shape") and shapes.setdefault(schema_name(shape), shape) is not shape:
+            if name.endswith("Schema") and shapes.setdefault(schema_name(shape), shape) is not shape:
                 raise ValueError(f"two answers are named {name}: rename the one in {shape.__module__}")
     return shapes
 

@@ -9,20 +9,20 @@ from pathlib import Path
 
 CLIENT = Path(__file__).parent.parent / "dkronpy" / "client"
 HEADER = '"""The asynchronous client, which `.ci/async_client.py` generates from `api.py`. Do not edit it."""\n'
-NAMES = {
+ASYNC_NAMES = {
     "Client": "AsyncClient",
     "Transport": "AsyncTransport",
     "Iterator": "AsyncGenerator",
     "__enter__": "__aenter__",
     "__exit__": "__aexit__",
 }
-MODULES = {"AsyncTransport": "dkronpy.client.aio_transport"}
+MODULES_BY_ASYNC_NAME = {"AsyncTransport": "dkronpy.client.aio_transport"}
 """The asynchronous names that must be imported from another module than their synchronous originals."""
-PLAIN = {"__init__", "stale_since", "url"}
+SYNCHRONOUS_METHODS = {"__init__", "stale_since", "url"}
 """These methods send no request, so they don't become coroutines."""
 
 
-class Rewrite(ast.NodeTransformer):
+class AsyncRewriter(ast.NodeTransformer):
     """Turns the methods of `Client` into coroutines, and awaits their calls to the transport and to `methods`."""
 
     def __init__(self, methods: set[str]) -> None:
@@ -30,16 +30,16 @@ class Rewrite(ast.NodeTransformer):
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
         self.generic_visit(node)
-        name = NAMES.get(node.name, node.name)
+        name = ASYNC_NAMES.get(node.name, node.name)
         is_method = node.args.args and node.args.args[0].arg == "self"
-        kind = ast.AsyncFunctionDef if is_method and node.name not in PLAIN else ast.FunctionDef
+        kind = ast.AsyncFunctionDef if is_method and node.name not in SYNCHRONOUS_METHODS else ast.FunctionDef
         fields = {field: getattr(node, field) for field in node._fields}
         return kind(**{**fields, "name": name})
 
     def visit_Call(self, node: ast.Call) -> ast.AST:
         self.generic_visit(node)
         match node.func:
-            case ast.Attribute(value=ast.Name(id="self"), attr=attr) if attr in self._methods - PLAIN:
+            case ast.Attribute(value=ast.Name(id="self"), attr=attr) if attr in self._methods - SYNCHRONOUS_METHODS:
                 return ast.Await(node)
             case ast.Attribute(
                 value=ast.Attribute(value=ast.Name(id="self"), attr="_http"), attr=("request" | "sleep" | "close")
@@ -50,7 +50,7 @@ class Rewrite(ast.NodeTransformer):
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:
         self.generic_visit(node)
-        node.name = NAMES[node.name]
+        node.name = ASYNC_NAMES[node.name]
         return node
 
     def visit_Expr(self, node: ast.Expr) -> ast.AST:
@@ -77,7 +77,7 @@ class Rewrite(ast.NodeTransformer):
                 return node
 
     def visit_Name(self, node: ast.Name) -> ast.AST:
-        return ast.Name(NAMES.get(node.id, node.id), node.ctx)
+        return ast.Name(ASYNC_NAMES.get(node.id, node.id), node.ctx)
 
     def visit_Subscript(self, node: ast.Subscript) -> ast.AST:
         self.generic_visit(node)
@@ -87,8 +87,10 @@ class Rewrite(ast.NodeTransformer):
 
     def visit_ImportFrom(self, node: ast.ImportFrom) -> list[ast.AST]:
         """Give each name an import statement of its own. Ruff merges them again."""
-        names = [ast.alias(NAMES.get(alias.name, alias.name), alias.asname) for alias in node.names]
-        return [ast.ImportFrom(MODULES.get(alias.name, node.module), [alias], node.level) for alias in names]
+        names = [ast.alias(ASYNC_NAMES.get(alias.name, alias.name), alias.asname) for alias in node.names]
+        return [
+            ast.ImportFrom(MODULES_BY_ASYNC_NAME.get(alias.name, node.module), [alias], node.level) for alias in names
+        ]
 
 
 def generated() -> str:
@@ -102,7 +104,7 @@ def generated() -> str:
         if isinstance(node, ast.FunctionDef) and any(isinstance(i, ast.Yield | ast.YieldFrom) for i in ast.walk(node))
     }
     tree.body = tree.body[1:]  # HEADER replaces the module's docstring
-    text = HEADER + "\n" + ast.unparse(ast.fix_missing_locations(Rewrite(methods - iterators).visit(tree)))
+    text = HEADER + "\n" + ast.unparse(ast.fix_missing_locations(AsyncRewriter(methods - iterators).visit(tree)))
     for command in (("check", "--fix", "--select", "I", "-q"), ("format", "-q")):
         ruff = [sys.executable, "-m", "ruff", *command, "--stdin-filename", str(CLIENT / "aio.py"), "-"]
         text = subprocess.run(ruff, input=text, capture_output=True, text=True, check=True).stdout

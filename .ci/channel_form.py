@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from dkronpy.features.alerts.model.channel_kinds import KINDS, ChannelInput
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS, ChannelInput
 
 MODULE = Path(__file__).parent.parent / "dkronpy/features/dashboard/static/parts/channel-kinds.js"
 
@@ -18,7 +18,7 @@ def module() -> str:
         "// The kinds of channels and their inputs. Written by .ci/channel_form.py: don't edit.",
         "export const KINDS = {",
     ]
-    for name, kind in KINDS.items():
+    for name, kind in CHANNEL_KINDS.items():
         lines.append(f"  {name}: {{ title: {_js(kind.title)}, offer: {_js(kind.offer or kind.title)}, inputs: [")
         lines += [f"    {_input(entered)}," for entered in kind.inputs]
         lines.append(f"  ], notice: {_js(kind.notice)} }}," if kind.notice else "  ] },")

@@ -10,14 +10,14 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from dkronpy.core.options.executors import BUILT_IN
-from dkronpy.core.options.options import Description, Option
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.options import PluginDescription, PluginOption
 from dkronpy.executors import ExecutorOptions, found
 from dkronpy.plugins.options import described
 
 PAGES = [Path(__file__).parent.parent / "docs" / name for name in ("executors.md", "jobs.md")]
 MARKS = re.compile(r"(<!-- options of (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
-EVERY = Description("all", options=described(ExecutorOptions))
+EVERY = PluginDescription("all", options=described(ExecutorOptions))
 """The options that the tables of single executors leave out."""
 
 
@@ -28,28 +28,28 @@ def page(path: Path) -> str:
     def written(match: re.Match[str]) -> str:
         if (description := known.get(match[2])) is None:
             return match[0]
-        left_out = () if match[2] in (EVERY.name, *BUILT_IN) else EVERY.options
+        left_out = () if match[2] in (EVERY.name, *BUILT_IN_EXECUTORS) else EVERY.options
         options = [option for option in description.options if option not in left_out]
         return f"{match[1]}{table(options)}{match[3]}"
 
     return MARKS.sub(written, path.read_text())
 
 
-def table(options: Iterable[Option]) -> str:
+def table(options: Iterable[PluginOption]) -> str:
     """Return a Markdown table."""
     rows = [f"| `{option.name}` | {_type(option)} | {_default(option)} | {_cell(option)} |\n" for option in options]
     return "".join(["\n| option | type | default | meaning |\n|---|---|---|---|\n", *rows, "\n"])
 
 
-def _type(option: Option) -> str:
+def _type(option: PluginOption) -> str:
     return " or ".join(f"`{choice}`" for choice in option.choices) or option.type
 
 
-def _default(option: Option) -> str:
+def _default(option: PluginOption) -> str:
     return "required" if option.required else option.default and f"`{option.default}`"
 
 
-def _cell(option: Option) -> str:
+def _cell(option: PluginOption) -> str:
     return option.description.replace("|", "\\|")
 
 

@@ -18,12 +18,12 @@ from answer_schemas import AnswerSchemas, Schema, descriptions, reference
 
 from dkronpy.api.base.describe import Doc, HttpHeader, MediaTypes
 from dkronpy.api.base.idempotency import IDEMPOTENCY_KEY
-from dkronpy.api.base.pages import PING
+from dkronpy.api.base.pages import PING_PATH
 from dkronpy.api.base.parameters import InBody, InPath
 from dkronpy.api.base.query import InQuery
 from dkronpy.api.base.responses import PROBLEM_JSON, JsonResponse
 from dkronpy.api.base.routing import HandlerArgument, Resource, inspect_arguments, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 
 COMMON_ERRORS = {
     400: "BadRequest",
@@ -94,7 +94,7 @@ class OperationWriter:
             "tags": [declared.tag or tag],
             "summary": self._paragraphs[0],
             "description": "\n\n".join(self._paragraphs[1:]),
-            "security": [{}] if declared.permission is Need.NOTHING else None,
+            "security": [{}] if declared.permission is Permission.NOTHING else None,
             "parameters": list(self._describe_parameters()),
             "requestBody": self._body and self._describe_body(self._body),
             "responses": self._describe_responses(),
@@ -168,14 +168,16 @@ class OperationWriter:
     def _derive_errors(self) -> Iterator[int]:
         """Yield the error statuses that follow from the route's permission, path and arguments."""
         yield 405
-        if self._route.permission is not Need.NOTHING:
+        if self._route.permission is not Permission.NOTHING:
             yield 401
         if any(isinstance(each.source, InQuery) and each.source.parse for each in self._arguments):
             yield 400
         creates = self.method == "PUT" and re.fullmatch(r"[^{]*\{\w+\}", self.path)
         if "{" in self.path and not creates:
             yield 404
-        if self.path.startswith(PING):  # Pings are accepted from every site, for every host name and in every size.
+        if self.path.startswith(
+            PING_PATH
+        ):  # Pings are accepted from every site, for every host name and in every size.
             return
         yield from (403, 421)
         if self._body or self._route.replay:

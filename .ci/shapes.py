@@ -23,17 +23,17 @@ from client_types import ClientTypes
 from pydantic import TypeAdapter
 from route_schemas import describe_paths
 
-from dkronpy.api.base.shapes import JOB_FIELDS, JobStateShape
-from dkronpy.api.jobs.calendars import CalendarReviewShape
+from dkronpy.api.base.schemas import JOB_FIELDS, JobStateSchema
+from dkronpy.api.jobs.calendars import CalendarReviewSchema
 from dkronpy.api.openapi import option_schema
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Blackout, Calendar, calendar_document
 from dkronpy.core.model.job import Job, ScheduleEntry
-from dkronpy.core.values.document import Document, written_fields
+from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.executors import found
-from dkronpy.features.alerts.model.channel import KINDS, Channel
-from dkronpy.features.alerts.model.channel_secrets import SECRETS
-from dkronpy.features.migration.model.move import Counterpart
+from dkronpy.features.alerts.model.channel import CHANNEL_KINDS, Channel
+from dkronpy.features.alerts.model.channel_secrets import SECRET_FIELDS
+from dkronpy.features.migration.model.migration import Counterpart
 
 ROOT = Path(__file__).parent.parent
 OPENAPI = ROOT / "openapi.yaml"
@@ -62,7 +62,7 @@ EXAMPLE = {
 def job_schemas(answers: AnswerSchemas) -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe jobs."""
     fields = _schema(Job, answer=False)["properties"]
-    shown = _schema(Job, answer=True)["properties"] | answers.of_object(JobStateShape)["properties"]
+    shown = _schema(Job, answer=True)["properties"] | answers.of_object(JobStateSchema)["properties"]
     shown |= {name: {"type": "string", "description": descriptions(Job)[name]} for name in ("source", "removed_from")}
     dependency, notify = shown["depends_on"], fields["notify"]
     shown["depends_on"] = reference("Dependency")
@@ -95,7 +95,7 @@ def channel_schemas() -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe channels. Responses lack the secrets, and a request can omit the
     secrets that are stored already."""
     fields, shown = _schema(Channel, answer=False)["properties"], _schema(Channel, answer=True)["properties"]
-    for secret in SECRETS:
+    for secret in SECRET_FIELDS:
         kind, _, field = secret.partition(".")
         if field:
             del shown[kind]["properties"][field]
@@ -106,7 +106,7 @@ def channel_schemas() -> dict[str, Any]:
             del shown[kind]
     properties = {
         "name": {"type": "string"},
-        "type": {"type": "string", "enum": [*KINDS]},
+        "type": {"type": "string", "enum": [*CHANNEL_KINDS]},
         "target": {
             "type": "string",
             "description": "The receivers, the service or its host, the notifier, or the scheme of Apprise's URL.",
@@ -167,7 +167,7 @@ def calendar_schemas(answers: AnswerSchemas) -> dict[str, Any]:
         },
     }  # fmt: skip
     properties = {name: shown[name] for name in calendar_document("", Calendar())}
-    review = answers.of_object(CalendarReviewShape)["properties"]
+    review = answers.of_object(CalendarReviewSchema)["properties"]
     return {
         "Calendar": _response_schema("Times when jobs do not run.", properties),
         "ChangedCalendar": _extend_schema("Calendar", "A calendar after a write.", review, required=False),
@@ -199,7 +199,7 @@ def request_schema(record: type) -> dict[str, Any]:
     if not issubclass(record, Document):
         return _inline_struct(record)
     schema = _schema(record, answer=False)
-    for field in written_fields(record):
+    for field in writable_fields(record):
         part = schema["properties"][field.encode_name]
         for inner in (part, *part.get("items", part).get("properties", {}).values()):
             inner.pop("description", None)
@@ -278,8 +278,10 @@ def _allow_null(schema: dict[str, Any]) -> dict[str, Any]:
 def _complete_schema(schema: dict[str, Any], record: type[Document], *, answer: bool) -> dict[str, Any]:
     """Add what pydantic does not know. What users write may be null and has descriptions and defaults; answers have
     every field."""
-    texts, fields = descriptions(record), written_fields(record)
-    defaults = Document.document(record(**{field.name: _placeholder(field.type) for field in fields if field.required}))
+    texts, fields = descriptions(record), writable_fields(record)
+    defaults = Document.to_document(
+        record(**{field.name: _placeholder(field.type) for field in fields if field.required})
+    )
     for field in fields:
         part = schema["properties"][field.encode_name]
         if inner := _record_in(field.type):

@@ -115,10 +115,10 @@ async def redis(address: str) -> AsyncGenerator[Write]:
     """redis-py's client with its connection pool, and the store's own script."""
     from redis.asyncio import Redis
 
-    from dkronpy.storage.store.redis.data import COMMIT, commit_arguments
+    from dkronpy.storage.store.redis.data import COMMIT_SCRIPT, commit_arguments
 
     client = Redis.from_url(f"redis://{address}")
-    script = await client.script_load(COMMIT)
+    script = await client.script_load(COMMIT_SCRIPT)
 
     async def write(key: str, revision: int, value: bytes) -> int:
         arguments = commit_arguments([Guard(key, revision)], [Put(key, value)])

@@ -15,7 +15,7 @@ from tests.support.waiting import until
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import spawns_per_second, syncs_per_second
-from dkronpy.cluster.replication.files import DataDirectory
+from dkronpy.cluster.replication.data_directory import DataDirectory
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import runners
 from tests.support.storage.etcd import Etcd, running_cluster
@@ -73,7 +73,7 @@ def wait_until_healthy(running: Cluster, outside: Sequence[Etcd]) -> None:
     def healthy(server: ClusterNode) -> bool:
         if not server.alive:
             raise SystemExit(f"{server.name} has ended:\n{server.logged()[-2000:]}")
-        complete = outside or len(DataDirectory(server.data).membership().voters) == len(running.servers)
+        complete = outside or len(DataDirectory(server.data).load_membership().voters) == len(running.servers)
         return bool(complete) and server.knows_leader()
 
     for server in running.servers:

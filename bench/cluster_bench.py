@@ -23,7 +23,7 @@ from agent import cpu_seconds
 from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import SECOND
 from tests.support.storage.etcd import Etcd
@@ -51,7 +51,7 @@ def create(running: Cluster, first: int, last: int) -> None:
 
 def recorded(server: ClusterNode, since: int, until: int) -> list[Any]:
     """Return all executions whose fire is in [since, until), in seconds."""
-    return list(server.executions(f"since={rfc3339(since * SECOND)}&until={rfc3339(until * SECOND - 1)}"))
+    return list(server.executions(f"since={format_rfc3339(since * SECOND)}&until={format_rfc3339(until * SECOND - 1)}"))
 
 
 def lag_of(server: ClusterNode, jobs: int, last: int) -> float:
@@ -64,7 +64,7 @@ def lag_of(server: ClusterNode, jobs: int, last: int) -> float:
         except OSError as error:  # it may be overloaded
             print(f"  {server.name}: {error}")
             continue
-        if len(over) == jobs and all(State(execution["state"]).final for execution in over):
+        if len(over) == jobs and all(State(execution["state"]).is_final for execution in over):
             return time.time() - last
     return math.inf
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.values.units import SECOND, parse_duration
 
 MINUTE, HOUR, DAY = map(parse_duration, ("1m", "1h", "1d"))
@@ -118,7 +118,7 @@ def jobs(*, urgent: bool, patient: bool) -> Iterator[Job]:
         elif patient and routine.job.schedule.endswith(" * * * *"):
             notify = {"after": "3"}
         # A release ignores the fields that it doesn't know.
-        yield msgspec.structs.replace(routine.job, notify=msgspec.convert(notify, Notify))
+        yield msgspec.structs.replace(routine.job, notify=msgspec.convert(notify, NotifySettings))
 
 
 # ---- What goes wrong.

@@ -12,7 +12,7 @@ import argparse
 import statistics
 from collections.abc import Callable, Iterable
 
-from dkronpy.cluster.gossip.profile import PROFILES, Profile
+from dkronpy.cluster.gossip.profile import PROFILES, GossipProfile
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
 from tests.simulation.gossip.network import MS, Network, SimNode
@@ -32,7 +32,7 @@ def all_see(nodes: Iterable[SimNode], name: str, status: MemberStatus) -> bool:
     return all(node.statuses().get(name) is status for node in nodes if node.up)
 
 
-def measure(seed: int, count: int, profile: Profile, loss: float) -> dict[str, float]:
+def measure(seed: int, count: int, profile: GossipProfile, loss: float) -> dict[str, float]:
     """Return the figures of one run."""
     figures: dict[str, float] = {}
     network = Network(seed, loss=loss, delay=(1 * MS, 5 * MS), profile=profile)

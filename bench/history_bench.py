@@ -21,13 +21,13 @@ import uvloop
 
 from bench.store_bench import flushes
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.storage.history.contract import History, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import execution_document
 from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory
 from dkronpy.storage.history.postgresql.history import PostgresHistory
-from dkronpy.storage.history.rules import ended
-from dkronpy.storage.history.search import Criteria, search
+from dkronpy.storage.history.rules import end_time
+from dkronpy.storage.history.search import SearchCriteria, search
 from dkronpy.storage.history.sql.tables import execution_rows
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.store.history import StoreHistory
@@ -74,7 +74,7 @@ def execution(job: str, number: int) -> Execution:
 def rows(count: int) -> Iterator[tuple[str, int, int, str, str, int | None, int, bytes]]:
     """Yield rows of `count` executions: half of them of the job "busy", half of 1,000 others."""
     for record in many(count):
-        yield (*record.key, record.state, ended(record), record.output_size, msgspec.json.encode(record))
+        yield (*record.key, record.state, end_time(record), record.output_size, msgspec.json.encode(record))
 
 
 def text(number: int) -> bytes:
@@ -141,7 +141,7 @@ async def fetched(history: Any, statement: str) -> Any:
 async def show_size(name: str, history: History) -> None:
     if name in SIZES:
         ((size,),) = await fetched(history, SIZES[name])
-        print(f"{name:11} {int(size) / await history.count(Query()):,.0f} bytes on disk for each execution")
+        print(f"{name:11} {int(size) / await history.count(ExecutionQuery()):,.0f} bytes on disk for each execution")
 
 
 def record(history: History) -> Insert:
@@ -352,7 +352,7 @@ async def index_cost(name: str, history: History) -> None:
             part = runs[first : first + BATCH]
             await history.write(part, [OutputChunk(*e.key, 0, text(first + n)) for n, e in enumerate(part)])
         recorded = processor_time()
-        while await history.index():
+        while await history.update_text_index():
             pass
         recording += recorded - began
         indexing += processor_time() - recorded
@@ -363,7 +363,7 @@ async def index_cost(name: str, history: History) -> None:
 async def index_all(name: str, history: History) -> None:
     """Index the outputs of a large history, and let the driver read the whole index: searches can't be much faster."""
     began = time.perf_counter()
-    while await history.index():
+    while await history.update_text_index():
         pass
     print(f"{name:11} outputs indexed in {time.perf_counter() - began:.0f} s")
     began = time.perf_counter()
@@ -373,12 +373,12 @@ async def index_all(name: str, history: History) -> None:
 
 async def pages(name: str, history: History, count: int) -> None:
     """Measure how long it takes to find something in a large history."""
-    busy = Query(job="busy")
+    busy = ExecutionQuery(job="busy")
     for what, query in (
         ("one job", busy),
-        ("one job, failed", Query(job="busy", states=frozenset({State.FAILED}))),
-        ("all jobs, one node", Query(node="n5")),
-        ("all", Query()),
+        ("one job, failed", ExecutionQuery(job="busy", states=frozenset({State.FAILED}))),
+        ("all jobs, one node", ExecutionQuery(node="n5")),
+        ("all", ExecutionQuery()),
     ):
         times: list[float] = []
         for _ in range(21):
@@ -388,16 +388,16 @@ async def pages(name: str, history: History, count: int) -> None:
         median, worst = sorted(times[1:])[10], max(times[1:])
         print(f"{name:11} newest 100 of {what}: 1st {times[0]:.1f}, median {median:.1f}, worst {worst:.1f} ms")
     for what, query, wanted in (
-        ("found often", Query(), "run"),
-        ("found once", Query(), text(count // 3).decode().split()[2]),
-        ("found nowhere", Query(), "nowhere"),
-        ("found nowhere, an id", Query(), text(count).decode().split()[2]),
+        ("found often", ExecutionQuery(), "run"),
+        ("found once", ExecutionQuery(), text(count // 3).decode().split()[2]),
+        ("found nowhere", ExecutionQuery(), "nowhere"),
+        ("found nowhere, an id", ExecutionQuery(), text(count).decode().split()[2]),
         ("found nowhere in one job", busy, "nowhere"),
     ):
         began, requests, slowest, cursor = time.perf_counter(), 0, 0.0, None
         while True:
             start = time.perf_counter()
-            page = await search(history, query, Criteria(text=wanted), limit=100, cursor=cursor)
+            page = await search(history, query, SearchCriteria(text=wanted), limit=100, cursor=cursor)
             slowest = max(slowest, time.perf_counter() - start)
             requests, cursor = requests + 1, page.cursor
             if cursor is None or page.executions:

@@ -17,10 +17,11 @@ from pathlib import Path
 import msgspec
 from agent import agent, cpu_seconds, resident_mb
 
-from dkronpy.cluster.metrics.job_metrics import fold
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.cluster.metrics.job_metrics import add_to_digest
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary, JobStatistics, RunStatistics
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.store.contract import Put
@@ -31,28 +32,28 @@ async def fill(data: Path, jobs: int, runs: int) -> None:
     """Create a store and a history of jobs that have run."""
     now = time.time_ns()
     rng = random.Random(1)
-    digests = [fold(b"", [rng.lognormvariate(2, 1) for _ in range(runs)]) for _ in range(50)]
+    digests = [add_to_digest(b"", [rng.lognormvariate(2, 1) for _ in range(runs)]) for _ in range(50)]
     store, history, keys = SqliteStore(data / "store.db"), SqliteHistory(data / "history.db"), Keys("dkron")
     await store.open()
     await history.open()
     puts = [Put(keys.cursor(), encode(Cursor(now)))]
-    figures: list[JobFigures] = []
-    mark = RunMark("1-1-n1", now - 10**9, now - 10**9, now, 0)
+    figures: list[JobStatistics] = []
+    mark = ExecutionSummary("1-1-n1", now - 10**9, now - 10**9, now, 0)
     for number in range(jobs):
         name = f"job-{number}"
         job = Job(name, now, now, schedule="@yearly", executor="shell", executor_config={"command": "true"})
-        counted = Figures(0, runs, observed=runs, run_time=runs * 10**10, latency=runs * 10**7)
+        counted = RunStatistics(0, runs, observed=runs, run_time=runs * 10**10, latency=runs * 10**7)
         state = JobState(now, success_count=runs, last_success=now, last_good=mark, figures=counted)
         puts += [
             Put(keys.job(name), encode(job)),
             Put(keys.edit(name, now), encode(Edit(now, "bench", job))),
             Put(keys.state(name), encode(state)),
         ]
-        figures.append(JobFigures(name, runs, 0, counted, mark, *rng.sample(digests, 2)))
+        figures.append(JobStatistics(name, runs, 0, counted, mark, *rng.sample(digests, 2)))
     for start in range(0, len(puts), 50):
         await store.commit([], puts[start : start + 50])
     for start in range(0, len(figures), 500):
-        await history.write_figures(figures[start : start + 500])
+        await history.write_statistics(figures[start : start + 500])
     size = sum(len(msgspec.msgpack.encode(of)) for of in figures) / len(figures)
     print(f"{jobs:,} jobs of {runs:,} runs each: {size:,.0f} bytes of figures a job in the history")
     await store.close()

@@ -21,7 +21,7 @@ from agent import cpu_seconds, resident_mb
 from cluster import cluster, raw_limits
 from simulated_nodes import serve
 
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
 from tests.support.waiting import until
@@ -54,7 +54,7 @@ def measure(leader: ClusterNode, seconds: int) -> str:
 
 async def bench(running: Cluster, folder: Path, jobs: int, nodes: int, seconds: int) -> None:
     leader = running.wait_for_leader()
-    join = [Address(HOST, server.gossip_port) for server in running.servers]
+    join = [GossipAddress(HOST, server.gossip_port) for server in running.servers]
     async with AsyncExitStack() as stack:
         for number in range(nodes):
             await serve(stack, folder, f"node-{number:03}", join)

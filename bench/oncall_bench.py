@@ -29,13 +29,13 @@ from bench import company
 from bench.company import DAY, MINUTE, NO_NODE, REBOOTING, ROUTINES, START, Fortnight, Planted, is_night
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.planner.step import Step
-from dkronpy.core.values.units import SECOND, parse_duration, whole_seconds
-from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
-from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
-from dkronpy.features.alerts.watchdog.cluster_faults import failing_channels, gone_nodes
+from dkronpy.core.values.units import SECOND, format_whole_seconds, parse_duration
+from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
+from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
+from dkronpy.features.alerts.watchdog.cluster_faults import absent_node_faults, channel_delivery_faults
 from dkronpy.storage.catalog.mirror import Versioned
 from tests.simulation.features.test_notifications import Watched  # earlier commits have it only there
 from tests.simulation.world import SimulatedNode
@@ -47,7 +47,7 @@ NIGHTS: Final = (Blackout(schedule="0 22 * * *", duration=parse_duration("9h"), 
 LOST_AFTER: Final = 2 * MINUTE
 """The default of the setting `lost-after`."""
 LONGEST_JUMP: Final = 15 * SECOND
-"""The board doesn't say when messages and alarms are due, so they can be this much later than on a real leader."""
+"""The scheduler state doesn't say when messages and alarms are due, so they can be this much later than on a real leader."""
 
 # ---- The cluster.
 
@@ -61,7 +61,7 @@ class Office(Watched):
         self.inbox: list[tuple[int, Notification]] = []
         """The messages that have arrived, with their times."""
         self._away: dict[str, tuple[int, SimulatedNode]] = {}
-        self._results: dict[Key, tuple[bool, str]] = {}
+        self._results: dict[ExecutionKey, tuple[bool, str]] = {}
         self.channel("ops", default=True, quiet=() if setup == DEFAULT else NIGHTS)
         for job in company.jobs(urgent=setup != DEFAULT, patient=setup == ADVISED):
             self.put(job)
@@ -69,28 +69,28 @@ class Office(Watched):
 
     async def work(self, until: int) -> None:
         """Jump from event to event."""
-        keeper = AlarmKeeper(
+        keeper = AlarmReconciler(
             "n1",
             self,
             self,
             health_checks(),
-            in_charge=lambda _: True,
-            leading=lambda: True,
-            alive=self.nodes.keys,
+            is_responsible=lambda _: True,
+            is_leader=lambda: True,
+            live_nodes=self.nodes.keys,
             now=lambda: self.now,
         )
         script = deque(sorted(self._script(), key=lambda event: event[0]))
         while self.now < until:
             ends = (end for node in self.nodes.values() for end in node.running.values())
-            soonest = min(self.now + LONGEST_JUMP, self.board.wake_at(self.now) or until, *ends, until)
+            soonest = min(self.now + LONGEST_JUMP, self.scheduler.wake_at(self.now) or until, *ends, until)
             self.now = max(min(soonest, script[0][0]) if script else soonest, self.now + 1)
             while script and script[0][0] <= self.now:
                 script.popleft()[1]()
             self._nodes_work()
             self._lose_executions()
-            faults = gone_nodes(self.board.members, (), {})
-            await keeper.check(
-                faults | failing_channels(self.store.notifications.values(), {}, self.now), self.now / SECOND
+            faults = absent_node_faults(self.scheduler.members, (), {})
+            await keeper.reconcile(
+                faults | channel_delivery_faults(self.store.notifications.values(), {}, self.now), self.now / SECOND
             )
             self.settle()
             self.deliver()
@@ -128,18 +128,18 @@ class Office(Watched):
     def _lose_executions(self) -> None:
         for name, (since, _) in self._away.items():
             if self.now - since > LOST_AFTER:
-                keys = [execution.key for execution in self.board.runs.dispatched() if execution.node == name]
-                self.board.inbox.lost += [(key, "its node was out of contact for too long") for key in keys]
+                keys = [execution.key for execution in self.scheduler.runs.dispatched() if execution.node == name]
+                self.scheduler.inbox.lost += [(key, "its node was out of contact for too long") for key in keys]
 
     def _carry_out(self, step: Step) -> None:
         super()._carry_out(step)
-        for dispatch in step.orders:
-            job, _, attempt, node = key = dispatch.order.key
+        for dispatch in step.dispatches:
+            job, _, attempt, node = key = dispatch.dispatch.key
             takes, fails, cause = self.fortnight.attempt(job, attempt, self.now)
             self.nodes[node].running[key] = self.now + takes
             self._results[key] = fails, cause
 
-    def _report(self, ended: Ended) -> None:
+    def _report(self, ended: ExecutionEnded) -> None:
         fails, cause = self._results.pop(ended.key)
         result = {"state": State.FAILED if fails else State.SUCCESS, "exit_code": int(fails), "cause": cause}
         known = {field: value for field, value in result.items() if hasattr(ended, field)}
@@ -198,11 +198,11 @@ def judge(office: Office, *, quiet: bool) -> Score:
     return Score(times | {RAW: office.failed_runs()}, told, quiet)
 
 
-def kind_of(subject: Subject) -> str:
-    return ROUTINES[subject.name].kind if subject.outage.of_job else company.REBOOTS
+def kind_of(subject: NotificationSubject) -> str:
+    return ROUTINES[subject.name].kind if subject.outage.concerns_job else company.REBOOTS
 
 
-def tells(subject: Subject, outage: Planted) -> bool:
+def tells(subject: NotificationSubject, outage: Planted) -> bool:
     """Whether a subject is about the outage, and not about an earlier or later one. It isn't enough to say that the job
     flaps."""
     overlaps = subject.outage.since < outage.until and not 0 < subject.outage.ended <= outage.since
@@ -222,7 +222,7 @@ def print_messages(inbox: Sequence[tuple[int, Notification]]) -> None:
             print(f"  {'' if index else clock(time):<14}{subject.name:<14}{', '.join(_words(subject))}")
 
 
-def _words(subject: Subject) -> Iterator[str]:
+def _words(subject: NotificationSubject) -> Iterator[str]:
     outage, fields = subject.outage, msgspec.to_builtins(subject)  # only those that the release has, and that are set
     if flapping := fields.get("flapping"):
         yield f"flaps since {clock(flapping['since'])} ({flapping['failures']} of {flapping['runs']} runs)"
@@ -260,7 +260,7 @@ def print_scores(scores: Sequence[Score]) -> None:
             for score, outage in pairs
         )
         verdict = ", ".join(word if len(verdicts) == 1 else f"{count} {word}" for word, count in verdicts.items())
-        after = f"{spread(delays, whole_seconds) if delays else '-'}; {spread(allowed, whole_seconds)}"
+        after = f"{spread(delays, format_whole_seconds) if delays else '-'}; {spread(allowed, format_whole_seconds)}"
         print(f"  {outages[0].title:<38}{clock(outages[0].since):<14}{verdict:<22}{after}")
 
 

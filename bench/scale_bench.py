@@ -27,8 +27,9 @@ from pathlib import Path
 from agent import agent, cpu_seconds, free_port, resident_mb, spawn, wait_healthy
 from cluster import STORES, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
-from dkronpy.cluster.replication.store import write_all
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.cluster.replication.movable_store import write_all
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Store

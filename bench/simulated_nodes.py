@@ -24,12 +24,21 @@ from aiohttp import web
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from dkronpy import __version__
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.profile import LAN
 from dkronpy.cluster.node import leader_session
-from dkronpy.core.model.nodes.order import Attach, Ended, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
+from dkronpy.core.model.nodes.messages import (
+    Attach,
+    DispatchBatch,
+    ExecutionEnded,
+    Inventory,
+    LeaseGrant,
+    LeaseRequest,
+    ToLeader,
+    ToNode,
+)
 from dkronpy.core.model.runs.execution import State
-from dkronpy.util.garbage import collect_only_new
+from dkronpy.util.garbage import freeze_and_enable_gc
 from tests.support.agents.serf import our_node
 from tests.support.processes import HOST, free_port
 
@@ -56,10 +65,10 @@ class SimulatedNode:
     def receive(self, message: ToNode) -> None:
         if isinstance(message, LeaseGrant):
             self.ready.set()
-        elif isinstance(message, Orders):
+        elif isinstance(message, DispatchBatch):
             for run in message.orders:
                 now = time.time_ns()
-                self._send(Ended(run.key, State.SUCCESS, now, now, 0))
+                self._send(ExecutionEnded(run.key, State.SUCCESS, now, now, 0))
 
     async def ask(self) -> None:
         """Ask for start leases, as nodes do."""
@@ -69,7 +78,7 @@ class SimulatedNode:
                 self._send(LeaseRequest(time.monotonic_ns()))
 
 
-async def serve(stack: AsyncExitStack, folder: Path, name: str, join: Sequence[Address]) -> SimulatedNode:
+async def serve(stack: AsyncExitStack, folder: Path, name: str, join: Sequence[GossipAddress]) -> SimulatedNode:
     """Start a node, which ends with the stack."""
     node, port = SimulatedNode(name), free_port()
     app = web.Application()
@@ -86,13 +95,13 @@ async def serve(stack: AsyncExitStack, folder: Path, name: str, join: Sequence[A
     return node
 
 
-async def main(first: int, count: int, join: Sequence[Address]) -> None:
+async def main(first: int, count: int, join: Sequence[GossipAddress]) -> None:
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder:
         async with AsyncExitStack() as stack:
             names = [f"node-{number:03}" for number in range(first, first + count)]
             nodes = await asyncio.gather(*(serve(stack, Path(folder), name, join) for name in names))
             await asyncio.gather(*(node.ready.wait() for node in nodes))
-            collect_only_new()
+            freeze_and_enable_gc()
             print(time.time(), flush=True)
             await asyncio.to_thread(sys.stdin.read)
 
@@ -100,4 +109,4 @@ async def main(first: int, count: int, join: Sequence[Address]) -> None:
 if __name__ == "__main__":
     gc.disable()
     sys.setswitchinterval(0.0005)
-    uvloop.run(main(int(sys.argv[1]), int(sys.argv[2]), [Address(HOST, int(port)) for port in sys.argv[3:]]))
+    uvloop.run(main(int(sys.argv[1]), int(sys.argv[2]), [GossipAddress(HOST, int(port)) for port in sys.argv[3:]]))

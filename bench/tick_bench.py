@@ -14,13 +14,15 @@ import time
 from typing import Any, Final
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.cluster.leader.commit import operations_of
-from dkronpy.core.model.job import Concurrency, Job, JobState
+from dkronpy.cluster.leader.commit import step_to_operations
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Cursor, RunRecord
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.planner.board import Board, Snapshot
 from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import Keys, encode
 
@@ -42,10 +44,10 @@ def jobs(due: int, count: int) -> list[Job]:
     return found + [Job(f"other-{n:05}", 1, 1, schedule="30 2 * * *", **command) for n in range(count - due)]
 
 
-def board(found: list[Job], nodes: int) -> Board:
+def scheduler(found: list[Job], nodes: int) -> SchedulerState:
     """Return the leader's state for these jobs on `nodes` nodes."""
-    made = Board(
-        Snapshot(
+    made = SchedulerState(
+        SchedulerSnapshot(
             jobs={job.name: job for job in found},
             states={job.name: JobState(adopted=1) for job in found},
             executions=(),
@@ -65,7 +67,7 @@ def board(found: list[Job], nodes: int) -> Board:
     return made
 
 
-def tick(held: Board, due: int) -> tuple[float, float]:
+def tick(held: SchedulerState, due: int) -> tuple[float, float]:
     """Return the milliseconds to decide all due fires, and to make their records for the store."""
     keys, now = Keys("dkron", FEATURE_KINDS), START + 60 * SECOND
     planning = recording = 0.0
@@ -77,7 +79,7 @@ def tick(held: Board, due: int) -> tuple[float, float]:
         if step is None:
             break
         begun = time.process_time()
-        operations_of(step, keys)
+        step_to_operations(step, keys)
         recording += time.process_time() - begun
         decided += len(step.decided)
     assert decided == due, f"{decided} of {due} fires were decided"
@@ -103,7 +105,7 @@ def main() -> None:
     options.add_argument("--nodes", type=int, default=5)
     given = options.parse_args()
     found = jobs(given.due, given.jobs)
-    rounds = [(*tick(board(found, given.nodes), given.due), raw(given.due)) for _ in range(ROUNDS)]
+    rounds = [(*tick(scheduler(found, given.nodes), given.due), raw(given.due)) for _ in range(ROUNDS)]
     planning, recording, bare = zip(*rounds, strict=True)
     print(f"{given.due:,} due fires of {given.jobs:,} jobs, {given.nodes} nodes; best, median and worst of {ROUNDS}")
     for name, figures in (("decided", planning), ("made records of", recording), ("raw: heap, records", bare)):

@@ -16,7 +16,7 @@ import pytest
 from hypothesis.internal.conjecture import providers
 
 from dkronpy.core.options import executors
-from dkronpy.core.schedule.zones import shared_zone
+from dkronpy.core.schedule.zones import override_default_zone
 from tests.support import programs
 from tests.support.machine import MEMORY
 from tests.support.storage import consul
@@ -109,7 +109,7 @@ def known_executors() -> Generator[None]:
 @pytest.fixture(autouse=True)
 def cluster_zone() -> Generator[None]:
     """Forget after each test which time zone its cluster had."""
-    with shared_zone(None):
+    with override_default_zone(None):
         yield
 
 

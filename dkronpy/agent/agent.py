@@ -17,66 +17,75 @@ from aiohttp import ClientSession, web
 
 from dkronpy import __version__
 from dkronpy.agent import leaving
-from dkronpy.agent.checkup import Checkup
-from dkronpy.agent.executors import Executors
+from dkronpy.agent.diagnostics import NodeDiagnostics
+from dkronpy.agent.executors import ExecutorScanner
 from dkronpy.agent.features import FEATURES
-from dkronpy.agent.heritage import check_working_directory, reset_signals
-from dkronpy.agent.limits import limits_of
-from dkronpy.agent.listening import Certificates, listen
+from dkronpy.agent.inherited_state import check_working_directory, reset_signals
+from dkronpy.agent.limits import read_limits
+from dkronpy.agent.listening import NodeCertificates, listen
 from dkronpy.agent.loop import AgentLoop
 from dkronpy.agent.server.server import Server
-from dkronpy.agent.startup import check_port, join, lock, private_directory, statsd_sinks, tags_of, with_tag, writing
-from dkronpy.agent.status import Health, Systemd, log_node
-from dkronpy.api.app import UPKEEP
-from dkronpy.api.base.context import Keyring, Services
+from dkronpy.agent.startup import (
+    add_tag_if_fits,
+    build_tags,
+    check_port,
+    create_private_directory,
+    create_statsd_sinks,
+    explain_write_errors,
+    join_cluster,
+    lock_data_directory,
+)
+from dkronpy.agent.status import NodeHealthMonitor, SystemdNotifier, log_node
+from dkronpy.api.app import MAINTENANCE_KEY
+from dkronpy.api.base.context import ClusterKeyring, Services
 from dkronpy.api.cluster.monitoring import metrics_app
 from dkronpy.api.cluster.waiting import waiting_app
-from dkronpy.cluster.config import ConfigError, Loaded, Settings, changes, reloaded
+from dkronpy.cluster.config import LoadedSettings, Settings, SettingsError, apply_reloadable, diff_settings
 from dkronpy.cluster.election import clocks
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.context import GossipError, NameTakenError
 from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
 from dkronpy.cluster.gossip.profile import PROFILES
 from dkronpy.cluster.metrics import Metrics, statsd
 from dkronpy.cluster.metrics.gauges import DiskGauges
-from dkronpy.cluster.node import fault_lane, leader_session
+from dkronpy.cluster.node import fault_rpc, leader_session
 from dkronpy.cluster.node.cluster_fence import ClusterFence
 from dkronpy.cluster.node.node import Node
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Membership, ReplicationError
+from dkronpy.cluster.replication.data_directory import Membership, ReplicationError
+from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.rpc import tls as rpc
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
 from dkronpy.core.model import cluster_zone
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes import store_id
-from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.schedule import ScheduleError, local_zone
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.system.rights import withhold
-from dkronpy.storage.catalog.mirror import ForeignValue
+from dkronpy.runner.system.capabilities import disable_inheritance
+from dkronpy.storage.catalog.mirror import ForeignValueError
 from dkronpy.util import logs
-from dkronpy.util.garbage import collect_only_new
-from dkronpy.util.tasks import leaves, needed
-from dkronpy.util.threads import Threads
+from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.tasks import flatten_exceptions, start_critical_task
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
-HANDOVER = 5.0
+HANDOVER_TIMEOUT_SECONDS = 5.0
 """How long a stopping leader may take to commit its last decisions and to see another server lead."""
-LEAVING = 3.0
-WAITING = 10.0
+LEAVE_TIMEOUT_SECONDS = 3.0
+MAX_READY_DELAY_SECONDS = 10.0
 """After this time, a server that waits for other servers reports to systemd that it has started. Otherwise, a script
 that starts the servers one after another would hang."""
 
 
-def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:
+def run(loaded: LoadedSettings, *, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
     """Run the node until TERM, INT or `leave` stops it. Return the exit code.
 
     `reload` reads the configuration again, for HUP. `had_sighup` says whether a HUP came before the node could handle
     it."""
     settings = loaded.settings
-    withhold()  # capabilities belong to a thread, so this must come before any other thread starts
+    disable_inheritance()  # capabilities belong to a thread, so this must come before any other thread starts
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     for warning in loaded.warnings:
         log.warning("%s", warning)
@@ -88,13 +97,13 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
     try:
         check_working_directory(settings)
         with asyncio.Runner(loop_factory=AgentLoop) as runner:
-            return runner.run(_run(settings, reload, hung_up))
+            return runner.run(_run(settings, reload, had_sighup))
     except StartError as error:
         log.critical("%s", error)
         return 1
 
 
-async def _run(settings: Settings, reload: Callable[[], Loaded], had_sighup: Callable[[], bool]) -> int:
+async def _run(settings: Settings, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
     async with AsyncExitStack() as stack:
         agent = Agent(settings, reload, had_sighup, await stack.enter_async_context(open_session()))
         await agent.start(stack)
@@ -105,19 +114,23 @@ class Agent:
     """Starts and stops the components of one node. It also implements the API's view of the cluster."""
 
     def __init__(
-        self, settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool], session: ClientSession
+        self,
+        settings: Settings,
+        reload: Callable[[], LoadedSettings],
+        had_sighup: Callable[[], bool],
+        session: ClientSession,
     ) -> None:
         """`session` makes the connections to other nodes."""
         self.settings = settings
         self._reload = reload
-        self._had_sighup = hung_up
-        self._systemd = Systemd(os.environ)
+        self._had_sighup = had_sighup
+        self._systemd = SystemdNotifier(os.environ)
         self._stop = asyncio.Event()
         self._reload_requested = asyncio.Event()
         self._leaving = False
-        self._certificates = Certificates(settings)
+        self._certificates = NodeCertificates(settings)
         self._metrics = Metrics(
-            settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=statsd_sinks(settings)
+            settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=create_statsd_sinks(settings)
         )
         self._metrics.issues.set_function(lambda: len(self._health.issues))
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
@@ -133,14 +146,16 @@ class Agent:
             trigger_dir=settings.trigger_dir.absolute(),
             limits=lambda: self._limits,
         )
-        self._executors = Executors(lambda name: not self._limits.executor_refusal(name), self._on_executors_changed)
+        self._executors = ExecutorScanner(
+            lambda name: not self._limits.executor_refusal(name), self._on_executors_changed
+        )
         self._gossip = Gossip(
             GossipSettings(
                 name=settings.node_name,
-                bind=Address(settings.bind_host, settings.bind_port),
-                advertise=Address(settings.advertise_host, settings.advertise_port),
+                bind=GossipAddress(settings.bind_host, settings.bind_port),
+                advertise=GossipAddress(settings.advertise_host, settings.advertise_port),
                 directory=settings.data_dir / "gossip",
-                tags=tags_of(settings, ()),
+                tags=build_tags(settings, ()),
                 profile=PROFILES[settings.profile],
                 key=settings.encrypt,
             ),
@@ -152,7 +167,7 @@ class Agent:
         self._server: Server | None = None
         self._status_tasks: set[asyncio.Task[None]] = set()
         """The tasks that log the status. The event loop only keeps weak references to tasks."""
-        self._diagnostics = Checkup(self._node, self._certificates, settings.data_dir)
+        self._diagnostics = NodeDiagnostics(self._node, self._certificates, settings.data_dir)
         if settings.server:
             self._server = Server(
                 lambda: self.settings,
@@ -168,7 +183,9 @@ class Agent:
                 FEATURES,
             )
         self._features = [] if self._server is None else self._server.features
-        self._health = Health(self._diagnostics.faults, tuple if self._server is None else self._server.awaited)
+        self._health = NodeHealthMonitor(
+            self._diagnostics.faults, tuple if self._server is None else self._server.list_waiting_components
+        )
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -176,7 +193,7 @@ class Agent:
     def members(self) -> Sequence[Member]:
         """Return every known member, including those that are not dkronpy nodes."""
         members = self._gossip.members()
-        return members if self._server is None else self._server.limited(members)
+        return members if self._server is None else self._server.add_limits(members)
 
     def _nodes(self) -> Sequence[Member]:
         """Return the members that run jobs. Other programs that speak Serf's gossip protocol can be members, too."""
@@ -185,35 +202,35 @@ class Agent:
     def leader(self) -> str | None:
         return None if self._server is None else self._server.leader()
 
-    def leading(self) -> bool:
-        return self._server is not None and self._server.leading()
+    def is_leader(self) -> bool:
+        return self._server is not None and self._server.is_leader()
 
     def peers(self) -> Sequence[Peer]:
         return [] if self._server is None else self._server.candidacy.peers()
 
     def store_members(self) -> tuple[Membership, ClusterView | None]:
         replication = self._replication
-        return (Membership(), None) if replication is None else (replication.here.membership, replication.view())
+        return (Membership(), None) if replication is None else (replication.context.membership, replication.view())
 
     async def remove(self, name: str) -> None:
         if self._replication is not None:
             await self._replication.remove(name)
         self._gossip.force_leave(name)
 
-    def keyring(self) -> Keyring | None:
+    def keyring(self) -> ClusterKeyring | None:
         return None if self.settings.encrypt is None else self._gossip
 
-    async def await_lockout(self) -> Sequence[str]:
-        return [] if self._replication is None else await self._replication.await_lockout()
+    async def wait_for_key_removal(self) -> Sequence[str]:
+        return [] if self._replication is None else await self._replication.wait_for_key_removal()
 
     def _on_members_changed(self) -> None:
         self._members_event.set()
         if self._replication is not None:
-            self._replication.here.wake()
+            self._replication.context.wake()
 
     def _on_gossip_event(self, event: str, payload: bytes) -> None:
         for feature in self._features:
-            feature.hear(event, payload)
+            feature.handle_gossip_event(event, payload)
 
     async def leave(self) -> None:
         """Leave the cluster for good and stop."""
@@ -222,9 +239,11 @@ class Agent:
 
     async def dismiss(self, node: Member) -> None:
         async with open_session() as session:
-            await leaving.ask(Dialer(session, self._certificates.rpc), self.settings.node_name, self._gossip.keys, node)
+            await leaving.request_leave(
+                Dialer(session, self._certificates.rpc), self.settings.node_name, self._gossip.keys, node
+            )
 
-    def stopping(self) -> bool:
+    def is_stopping(self) -> bool:
         return self._stop.is_set()
 
     # ---- start
@@ -234,8 +253,8 @@ class Agent:
         settings = self.settings
         for sink in self._metrics.sinks:
             stack.callback(sink.close)
-        private_directory(settings.data_dir)
-        stack.callback(lock(settings.data_dir).close)
+        create_private_directory(settings.data_dir)
+        stack.callback(lock_data_directory(settings.data_dir).close)
         ports = [(settings.bind_host, settings.rpc_port, "RPC (rpc-port)")]
         if self._server is not None:
             try:
@@ -247,15 +266,15 @@ class Agent:
                 ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
         for host, port, purpose in ports:
             check_port(host, port, purpose)
-        self._limits = await limits_of(settings)
-        await self._executors.look_at_start()
-        self._node.describe(self._executors.of_packages)
+        self._limits = await read_limits(settings)
+        await self._executors.scan_at_start()
+        self._node.set_executors(self._executors.third_party)
         try:
             await self._gossip.start()
         except GossipError as error:
             raise StartError(f"{error}; choose another --bind-addr if it is taken") from error
         stack.callback(self._gossip.close)
-        with writing(settings.data_dir):
+        with explain_write_errors(settings.data_dir):
             if self._server is None:
                 self._fence.load()
             self._publish_tags()
@@ -288,22 +307,28 @@ class Agent:
                     self._monitor_event_loop,
                     self._reload_when_asked,
                 ]
-                parts += [*self._certificates.parts(), *self._diagnostics.parts()]
+                parts += [*self._certificates.background_tasks(), *self._diagnostics.background_tasks()]
                 if self._server is not None:
-                    parts += self._server.parts()
+                    parts += self._server.background_tasks()
                 if self._replication is not None:
                     parts.append(self._replication.run)
-                tasks = [needed(group, part(), part.__qualname__) for part in parts]
-                tasks.append(needed(group, statsd.report(self._metrics.sinks, self._metrics.registry), "statsd"))
-                tasks.append(needed(group, join(self._gossip, self.settings), "join", asked=lambda: True))
+                tasks = [start_critical_task(group, part(), part.__qualname__) for part in parts]
+                tasks.append(
+                    start_critical_task(
+                        group, statsd.report_periodically(self._metrics.sinks, self._metrics.registry), "statsd"
+                    )
+                )
+                tasks.append(
+                    start_critical_task(group, join_cluster(self._gossip, self.settings), "join", may_end=lambda: True)
+                )
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:
                     await self._announce_leaving()
                 for task in tasks:
                     task.cancel()
-        except* (StartError, ForeignValue, ReplicationError, NameTakenError) as errors:
-            for error in leaves(errors):
+        except* (StartError, ForeignValueError, ReplicationError, NameTakenError) as errors:
+            for error in flatten_exceptions(errors):
                 log.critical("%s", error)
             failed = True
         except* Exception as errors:
@@ -318,72 +343,72 @@ class Agent:
         settings = self.settings
         await listen(listeners, self._build_rpc_app(), settings.bind_host, settings.rpc_port, self._certificates.rpc)
         if self._server is None:
-            collect_only_new()
+            freeze_and_enable_gc()
             log.info("dkron %s runs jobs", __version__)
             await self._wait_until_stopped()
         else:
             await self._serve_cluster(self._server, group, listeners)
             if self._replication is not None:
-                await self._replication.step_out(for_good=self._leaving)
+                await self._replication.prepare_to_stop(permanently=self._leaving)
         self._node.detach(self._node.session)
         await self._node.end_executions()
 
     async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        services = server.services(self, lambda: self._health.issues, self._diagnostics.warnings)
+        services = server.build_services(self, lambda: self._health.issues, self._diagnostics.warnings)
         if not await self._wait_for_store(server, services, group):
-            self._systemd.stopping()
+            self._systemd.notify_stopping()
             return
-        collect_only_new()
-        leading = needed(group, server.lead(), "leading", asked=self._stop.is_set)
-        api = server.api(services)
+        freeze_and_enable_gc()
+        leading = start_critical_task(group, server.lead(), "leading", may_end=self._stop.is_set)
+        api = server.build_api(services)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
         if (address := settings.metrics_addr) is not None:
             metrics = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
             await listen(listeners, metrics, address.host, address.port)
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
-        maintenance = needed(group, api[UPKEEP].run(), "the owners of links")
+        maintenance = start_critical_task(group, api[MAINTENANCE_KEY].run(), "the owners of links")
         await self._wait_until_stopped()
         maintenance.cancel()
         server.candidacy.stop()
-        done, _ = await asyncio.wait([leading], timeout=HANDOVER)
+        done, _ = await asyncio.wait([leading], timeout=HANDOVER_TIMEOUT_SECONDS)
         if not done:
-            log.warning("could not hand over the lead within %.0f s", HANDOVER)
+            log.warning("could not hand over the lead within %.0f s", HANDOVER_TIMEOUT_SECONDS)
             leading.cancel()
 
     async def _wait_for_store(self, server: Server, services: Services, group: asyncio.TaskGroup) -> bool:
         """Wait until the server is ready, and return false if it is stopped first. While it waits for other servers, a
         temporary application on the HTTP port tells callers why."""
-        ready = group.create_task(server.ready(), name="load")
+        ready = group.create_task(server.wait_until_ready(), name="load")
         ready_or_stop = [ready, group.create_task(self._stop.wait(), name="stop")]
-        needs_peers = group.create_task(server.needs_others(), name="others")
+        needs_peers = group.create_task(server.wait_until_peers_needed(), name="others")
         await asyncio.wait([*ready_or_stop, needs_peers], return_when=asyncio.FIRST_COMPLETED)
         async with AsyncExitStack() as temporary:
             # `cancel` returns false for a task that has already finished.
             if not needs_peers.cancel():
-                app = waiting_app(server.waits_for, services)
+                app = waiting_app(server.describe_wait, services)
                 await listen(temporary, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
-                await asyncio.wait(ready_or_stop, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(ready_or_stop, timeout=MAX_READY_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED)
                 if not ready.done():
-                    self._systemd.ready()
+                    self._systemd.notify_ready()
             await asyncio.wait(ready_or_stop, return_when=asyncio.FIRST_COMPLETED)
         return not ready.cancel() and ready.exception() is None
 
     async def _wait_until_stopped(self) -> None:
-        self._systemd.ready()
+        self._systemd.notify_ready()
         await self._stop.wait()
-        self._systemd.stopping()
+        self._systemd.notify_stopping()
 
     def _build_rpc_app(self) -> web.Application:
         keys, name = self._gossip.keys, self.settings.node_name
-        app = rpc.build(name)
+        app = rpc.build_rpc_app(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
-        app.router.add_get(fault_lane.PATH, fault_lane.handler(name, keys, self._diagnostics.report))
+        app.router.add_get(fault_rpc.PATH, fault_rpc.handler(name, keys, self._diagnostics.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
-            for path, handler in self._server.lanes().items():
+            for path, handler in self._server.rpc_handlers().items():
                 app.router.add_get(path, handler)
         return app
 
@@ -395,16 +420,16 @@ class Agent:
             return self._fence.admit(store)
         if self._replication is None:
             return "the node is a server with an outside store"
-        return self._replication.admit(store)
+        return self._replication.why_reject_leader(store)
 
     def _publish_tags(self) -> None:
         """Publish this node's tags by gossip. They include its executors and the id of its cluster's store."""
-        tags = tags_of(self.settings, self._executors.announced)
+        tags = build_tags(self.settings, self._executors.advertised_names)
         if self._server is not None:
-            tags = with_tag(tags, cluster_zone.TAG, local_zone())
-        store = self._fence.obeyed if self._replication is None else self._replication.store_id
+            tags = add_tag_if_fits(tags, cluster_zone.TIMEZONE_TAG, local_zone())
+        store = self._fence.store_id if self._replication is None else self._replication.store_id
         if store is not None:
-            tags = with_tag(tags, store_id.TAG, str(store))
+            tags = add_tag_if_fits(tags, store_id.STORE_ID_TAG, str(store))
         try:
             self._gossip.set_tags(tags)
         except GossipError as error:
@@ -413,11 +438,11 @@ class Agent:
 
     def _on_executors_changed(self) -> None:
         self._publish_tags()
-        self._node.describe(self._executors.of_packages)
+        self._node.set_executors(self._executors.third_party)
 
     async def _announce_leaving(self) -> None:
         try:
-            async with asyncio.timeout(LEAVING):
+            async with asyncio.timeout(LEAVE_TIMEOUT_SECONDS):
                 await self._gossip.leave()
         except TimeoutError:
             log.warning(
@@ -452,30 +477,30 @@ class Agent:
 
     async def _reload_when_asked(self) -> None:
         """Handle HUP, until cancelled."""
-        files = Threads("the configuration's files")
+        files = DaemonThreadPool("the configuration's files")
         while True:
             await self._reload_requested.wait()
             self._reload_requested.clear()
             try:
                 new = await files.run(self._reload)
-                self._apply_settings(new, await limits_of(new.settings))
-            except ConfigError as error:
+                self._apply_settings(new, await read_limits(new.settings))
+            except SettingsError as error:
                 log.error("the new configuration is invalid, the old one stays in use: %s", error)
                 self._diagnostics.invalid_settings = [str(error)]
 
-    def _apply_settings(self, new: Loaded, limits: Limits) -> None:
+    def _apply_settings(self, new: LoadedSettings, limits: NodeLimits) -> None:
         """Apply the settings that can change at run time, and log those that can't."""
         self._diagnostics.invalid_settings = []
-        reloadable, restart = changes(self.settings, new.settings)
+        reloadable, restart = diff_settings(self.settings, new.settings)
         if restart:
             log.warning("these settings take effect at the next start: %s", ", ".join(sorted(restart)))
-        self.settings = reloaded(self.settings, new.settings)
+        self.settings = apply_reloadable(self.settings, new.settings)
         logs.set_level(self.settings.log_level)
         if limits != self._limits:
             self._limits = limits
             self._node.detach(self._node.session)  # the leader reconnects, and only then learns the limits
         self._publish_tags()
-        self._executors.look_again()
+        self._executors.request_scan()
         for feature in self._features:
             feature.reload()
         log.info("configuration read again; changed: %s", ", ".join(sorted(reloadable)) or "nothing")
@@ -491,6 +516,6 @@ class Agent:
                 before = loop.time()
                 await asyncio.sleep(0.1)
                 max_lag = max(max_lag, loop.time() - before - 0.1)
-            self._systemd.alive()
+            self._systemd.notify_alive()
             self._metrics.loop_lag.set(max_lag)
             self._metrics.running.set(len(self._node.in_flight()))

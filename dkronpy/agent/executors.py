@@ -8,21 +8,21 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
 from dkronpy.plugins import packaged
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 30.0
+SCAN_INTERVAL_SECONDS: Final = 30.0
 """Scans are repeated, because a package may be installed, or a service start, at any time."""
-AT_START: Final = 5.0
-_SCAN_THREADS: Final = Threads("executors")
+FIRST_SCAN_TIMEOUT_SECONDS: Final = 5.0
+_SCAN_THREADS: Final = DaemonThreadPool("executors")
 
 
-class Executors:
+class ExecutorScanner:
     """Scans for usable executors. `is_allowed` says whether the node's settings allow an executor. `on_change` is
     called when a scan finds other executors or versions."""
 
@@ -41,33 +41,33 @@ class Executors:
         )
 
     @property
-    def announced(self) -> Sequence[str]:
+    def advertised_names(self) -> Sequence[str]:
         """The names for the node's tags: the runnable executors, and `-NAME` for each that has stopped being
         runnable."""
         return [*self.runnable, *(f"-{name}" for name in sorted(self._once_runnable - {*self.runnable}))]
 
     @property
-    def of_packages(self) -> Sequence[Description]:
+    def third_party(self) -> Sequence[PluginDescription]:
         """The executors from third-party packages. The node describes them to the servers, which may lack them."""
         return [executor.description for executor in self._installed.values() if executor.description.package]
 
-    def look_again(self) -> None:
+    def request_scan(self) -> None:
         self._scan_requested.set()
 
-    async def look_at_start(self) -> None:
+    async def scan_at_start(self) -> None:
         """Scan for the first time, but don't let a slow package delay the node's start."""
         try:
-            async with asyncio.timeout(AT_START):
+            async with asyncio.timeout(FIRST_SCAN_TIMEOUT_SECONDS):
                 await self._scan()
         except TimeoutError:
             log.warning("packages with executors take long to load: until they have, this node doesn't run such jobs")
-            self.look_again()
+            self.request_scan()
 
     async def run(self) -> None:
         """Scan regularly until cancelled."""
         while True:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._scan_requested.wait(), INTERVAL)
+                await asyncio.wait_for(self._scan_requested.wait(), SCAN_INTERVAL_SECONDS)
             self._scan_requested.clear()
             if await self._scan():
                 self._on_change()
@@ -75,7 +75,7 @@ class Executors:
     async def _scan(self) -> bool:
         """Scan once, and return whether anything has changed."""
         before = self._installed
-        self._installed = await _SCAN_THREADS.ask(_load_plugins)
+        self._installed = await _SCAN_THREADS.run_shared(_load_plugins)
         for name, executor in self._installed.items():
             if executor.missing and executor != before.get(name):
                 log.debug("this node can't run %s: %s", name, executor.missing)

@@ -7,8 +7,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from dkronpy.cluster.rpc.channel import Channel, Keys, one_by_one
-from dkronpy.cluster.rpc.dialer import Dialer, answered_within
+from dkronpy.cluster.rpc.channel import KeyProvider, RpcChannel, message_stream
+from dkronpy.cluster.rpc.dialer import Dialer, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
@@ -17,23 +17,23 @@ log = logging.getLogger(__name__)
 
 PATH: Final = "/lanes/leave"
 _ENDPOINT: Final = RpcEndpoint(PATH, request_type=None, response_type=None)
-WITHIN: Final = 5.0
+RESPONSE_TIMEOUT_SECONDS: Final = 5.0
 
 
-async def ask(dialer: Dialer, name: str, keys: Keys, node: Member) -> None:
+async def request_leave(dialer: Dialer, name: str, keys: KeyProvider, node: Member) -> None:
     """Ask a node to leave, as the server `name`. Raises ConnectionError unless it has agreed."""
-    async with answered_within(WITHIN, too_old="its release is too old for that"):
+    async with rpc_timeout(RESPONSE_TIMEOUT_SECONDS, unsupported_message="its release is too old for that"):
         await _ENDPOINT.call(dialer, name, keys, node.name, node.tags["rpc_addr"])
 
 
-def handler(name: str, keys: Keys, leave: Callable[[], Awaitable[None]]) -> Handler:
+def handler(name: str, keys: KeyProvider, leave: Callable[[], Awaitable[None]]) -> Handler:
     """Return the RPC handler. It calls `leave` only after the server has disconnected, because stopping earlier could
     cut off the response."""
 
-    async def serve(channel: Channel[None]) -> None:
+    async def serve(channel: RpcChannel[None]) -> None:
         caller = None
         try:
-            async with asyncio.timeout(WITHIN), one_by_one(channel) as requests:
+            async with asyncio.timeout(RESPONSE_TIMEOUT_SECONDS), message_stream(channel) as requests:
                 async for _ in requests:
                     caller = channel.peer
                     channel.send(None)

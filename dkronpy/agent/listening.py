@@ -10,22 +10,21 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.auth.origin import HttpsFiles
-from dkronpy.api.auth.origin import Tls as ApiTls
+from dkronpy.api.auth.origin import ApiTls, HttpsFiles
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.metrics.gauges import CertificateGauge
 from dkronpy.cluster.rpc import tls
-from dkronpy.cluster.rpc.tls import Tls as RpcTls
+from dkronpy.cluster.rpc.tls import RpcTls
 from dkronpy.core.model.faults import StartError
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.net.requests import LONGEST_HEADER
-from dkronpy.util.net.sockets import EVERYWHERE, bound
-from dkronpy.util.tls.pem import BadCertificate
-from dkronpy.util.tls.port import Guard, Port, protect
+from dkronpy.util.net.requests import MAX_HEADER_BYTES
+from dkronpy.util.net.sockets import ALL_INTERFACES, bind_socket
+from dkronpy.util.tls.pem import BadCertificateError
+from dkronpy.util.tls.port import PortGuard, TlsPort, install_guard
 
 log = logging.getLogger(__name__)
 
-BACKLOG: Final = 1024
+MAX_PENDING_CONNECTIONS: Final = 1024
 _CLIENT_ERRORS: Final = (HttpProcessingError, web.RequestPayloadError)
 
 
@@ -44,34 +43,38 @@ _server_log: Final = logging.getLogger("dkronpy.http")
 _server_log.addFilter(_MalformedRequestFilter())
 
 
-async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: int, tls: Guard | None = None) -> None:
+async def listen(
+    stack: AsyncExitStack, app: web.Application, host: str, port: int, tls: PortGuard | None = None
+) -> None:
     """Serve an application until the stack is closed. `tls` provides the certificate and decides which clients may
     connect. Raises StartError if the address can't be used."""
     if tls is not None:
-        protect(app, tls)
+        install_guard(app, tls)
     runner = web.AppRunner(
         app,
         access_log=None,
         handle_signals=False,
         shutdown_timeout=1.0,
         logger=_server_log,
-        max_field_size=LONGEST_HEADER,
+        max_field_size=MAX_HEADER_BYTES,
     )
     await runner.setup()
     stack.push_async_callback(runner.cleanup)
     try:
         if tls is None:  # with "::" the event loop would only listen on IPv6, but None includes IPv4
-            await web.TCPSite(runner, None if host == EVERYWHERE else host, port, backlog=BACKLOG).start()
+            await web.TCPSite(
+                runner, None if host == ALL_INTERFACES else host, port, backlog=MAX_PENDING_CONNECTIONS
+            ).start()
         else:
-            listener = stack.enter_context(bound(host, port))
-            listener.listen(BACKLOG)
+            listener = stack.enter_context(bind_socket(host, port))
+            listener.listen(MAX_PENDING_CONNECTIONS)
             assert runner.server is not None, "setup() makes the server"
-            stack.push_async_callback(Port(listener, runner.server, tls).close)
+            stack.push_async_callback(TlsPort(listener, runner.server, tls).close)
     except OSError as error:
         raise StartError(f"can't listen on {join_host_port(host, port)}: {error.strerror or error}") from error
 
 
-class Certificates:
+class NodeCertificates:
     """A node's TLS for other nodes (`rpc`) and for API clients (`api`). Each is None if that port has no TLS."""
 
     def __init__(self, settings: Settings) -> None:
@@ -80,7 +83,7 @@ class Certificates:
         self.api: ApiTls | None = None
         try:
             if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
-                self.rpc = tls.load(
+                self.rpc = tls.load_rpc_tls(
                     settings.rpc_cert_file,
                     settings.rpc_key_file,
                     settings.rpc_ca_file,
@@ -89,7 +92,7 @@ class Certificates:
             if settings.server and settings.http_cert_file and settings.http_key_file:
                 files = HttpsFiles(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
                 self.api = ApiTls(files)
-        except BadCertificate as error:
+        except BadCertificateError as error:
             raise StartError(str(error)) from error
         self._configured = [certificate for certificate in (self.rpc, self.api) if certificate is not None]
 
@@ -106,8 +109,8 @@ class Certificates:
 
     def expiring(self) -> list[str]:
         """Return a warning for each certificate that expires soon."""
-        return [warning for certificate in self._configured for warning in certificate.expiring()]
+        return [warning for certificate in self._configured for warning in certificate.expiry_warnings()]
 
-    def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
+    def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
         """Return the tasks that reload renewed certificate files."""
         return [certificate.watch for certificate in self._configured]

@@ -8,16 +8,16 @@ from typing import Any
 
 import uvloop
 
-from dkronpy.util.loops import Separated, is_address
+from dkronpy.util.loops import IsolatedThreadsMixin, is_ip_address
 
 
-class AgentLoop(Separated, uvloop.Loop):
+class AgentLoop(IsolatedThreadsMixin, uvloop.Loop):
     """A uvloop that resolves host names in dkronpy's own threads. uvloop itself resolves only two names at a time, and
     keeps the process from exiting until they are resolved."""
 
     async def create_connection(self, protocol_factory: Any, host: Any = None, port: Any = None, **options: Any) -> Any:
         """Try the host's addresses in order. uvloop's own version would bypass the overridden `getaddrinfo`."""
-        if not host or is_address(host):
+        if not host or is_ip_address(host):
             return await super().create_connection(protocol_factory, host, port, **options)
         if options.get("ssl") and options.get("server_hostname") is None:
             options["server_hostname"] = host

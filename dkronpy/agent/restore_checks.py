@@ -5,24 +5,24 @@ from __future__ import annotations
 from typing import Any
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.references import Reference, references
+from dkronpy.core.model.references import Reference, find_references
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.messages.owners import lender
-from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.messages.owners import find_mail_server_channel
+from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.provisions import Provisions
-from dkronpy.storage.catalog.writers.secrets import JobSecrets, Sealing
+from dkronpy.storage.catalog.resources import ClusterResources
+from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
 from dkronpy.storage.store.contract import Store
 
 
-async def unreadable(store: Store, keys: Keys, encryption: Sealing) -> list[str]:
+async def find_undecryptable(store: Store, keys: Keys, encryption: SecretCipher) -> list[str]:
     """Return the alert channels and secrets that the server's keys can't decrypt, as `channel ops` or `secret db`."""
     names: list[str] = []
     for label, kind, owner in (
-        ("channel", keys.of(CHANNELS), Channels.owner),
-        ("secret", keys.secret, JobSecrets.owner),
+        ("channel", keys.of(CHANNELS), ChannelWriter.secret_name_format),
+        ("secret", keys.secret, JobSecretWriter.secret_name_format),
     ):
         for name, record in (await _load_records(store, keys, kind)).items():
             if (encrypted := record.value.sealed) and not encryption.is_readable(owner.format(name), encrypted):
@@ -30,19 +30,19 @@ async def unreadable(store: Store, keys: Keys, encryption: Sealing) -> list[str]
     return names
 
 
-async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
+async def find_missing_references(store: Store, keys: Keys, settings: Settings) -> list[str]:
     """Return warnings about jobs that need a calendar, an alert channel, a secret or a mail server that is missing."""
     jobs_by_reference: dict[Reference, list[str]] = {}
     for name, job in (await _load_records(store, keys, keys.job)).items():
-        for reference in references(job.value):
+        for reference in find_references(job.value):
             jobs_by_reference.setdefault(reference, []).append(name)
     calendars = await _load_records(store, keys, keys.calendar)
     channels = await _load_records(store, keys, keys.of(CHANNELS))
-    return Provisions(
+    return ClusterResources(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
         channels=channels,
         secrets=await _load_records(store, keys, keys.secret),
-        mail=bool(settings.mail_host or lender(channels, settings)),
+        mail=bool(settings.mail_host or find_mail_server_channel(channels, settings)),
     ).warnings(jobs_by_reference)
 
 

@@ -14,31 +14,31 @@ from pathlib import Path
 from typing import IO, Final, Protocol
 
 from dkronpy import __version__
-from dkronpy.cluster.config import Address, Settings
+from dkronpy.cluster.config import HostPort, Settings
 from dkronpy.cluster.config.settings import GOSSIP_PORT
-from dkronpy.cluster.discovery.providers import Endpoint
+from dkronpy.cluster.discovery.providers import GossipEndpoint
 from dkronpy.cluster.discovery.search import ProviderSearch, announce
 from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.faults import StartError
-from dkronpy.core.model.nodes.member import EXECUTORS, Member
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.values.units import SECOND
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.net.sockets import bound
-from dkronpy.util.tasks import needed
+from dkronpy.util.net.sockets import bind_socket
+from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
 # ---- The data directory and the ports.
 
-ROOM: Final = 4 << 20
-FILES: Final = 32
+REQUIRED_FREE_BYTES: Final = 4 << 20
+REQUIRED_FREE_INODES: Final = 32
 """This many bytes and inodes are enough for all files of a new node."""
 
 
 @contextmanager
-def writing(data_dir: Path) -> Generator[None]:
+def explain_write_errors(data_dir: Path) -> Generator[None]:
     """Raise StartError if the block can't write to the data directory. Components report a full disk in many ways, so
     after any error the disk itself is examined."""
     try:
@@ -61,10 +61,10 @@ def _find_disk_fault(data_dir: Path) -> str:
     try:
         existing = next(path for path in (data_dir, *data_dir.absolute().parents) if path.is_dir())
         disk = os.statvfs(existing)
-        if disk.f_files and disk.f_favail < FILES and not disk.f_flag & os.ST_RDONLY:
+        if disk.f_files and disk.f_favail < REQUIRED_FREE_INODES and not disk.f_flag & os.ST_RDONLY:
             return "has no free inodes: delete some files there"
         with tempfile.TemporaryFile(dir=existing) as probe:
-            os.posix_fallocate(probe.fileno(), 0, ROOM)
+            os.posix_fallocate(probe.fileno(), 0, REQUIRED_FREE_BYTES)
     except OSError as error:
         return {
             errno.ENOSPC: "is full: free some space there",
@@ -74,16 +74,16 @@ def _find_disk_fault(data_dir: Path) -> str:
     return ""
 
 
-def private_directory(path: Path) -> None:
+def create_private_directory(path: Path) -> None:
     """Create the directory, readable only by its owner. Raises StartError."""
-    with writing(path):
+    with explain_write_errors(path):
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.chmod(0o700)
 
 
-def lock(data_dir: Path) -> IO[str]:
+def lock_data_directory(data_dir: Path) -> IO[str]:
     """Lock the data directory for this process. Raises StartError if another agent uses it, or it can't be written."""
-    with writing(data_dir):
+    with explain_write_errors(data_dir):
         file = os.fdopen(os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "a+")
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -105,7 +105,7 @@ def lock(data_dir: Path) -> IO[str]:
 def check_port(host: str, port: int, purpose: str) -> None:
     """Raise StartError if a TCP port can't be used. `purpose` names its setting."""
     try:
-        bound(host, port).close()
+        bind_socket(host, port).close()
     except OSError as error:
         raise StartError(
             f"can't listen on {join_host_port(host, port)} for {purpose}: {error.strerror}; choose another address"
@@ -115,7 +115,7 @@ def check_port(host: str, port: int, purpose: str) -> None:
 # ---- The tags that describe a node to the cluster. Gossip limits their total size.
 
 
-def member_of(settings: Settings) -> Member:
+def build_member(settings: Settings) -> Member:
     """Return this node as a member of the cluster. Some tags exist twice, because old and new versions of Dkron name
     them differently. The user's tags can't override the tags that identify the node."""
     rpc_addr = settings.advertise_rpc_addr
@@ -135,22 +135,22 @@ def member_of(settings: Settings) -> Member:
     return Member(settings.node_name, settings.advertise_host, settings.advertise_port, configurable | fixed)
 
 
-def tags_of(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
+def build_tags(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
     """Return this node's tags, including one that lists its executors. Executors that don't fit are left out."""
-    tags = member_of(settings).tags
+    tags = build_member(settings).tags
     fitting: list[str] = []
     for name in executors:
-        longer = {**tags, EXECUTORS: ",".join([*fitting, name])}
+        longer = {**tags, EXECUTORS_TAG: ",".join([*fitting, name])}
         if _fits_in_gossip(longer):
             fitting.append(name)
     if omitted := ", ".join(name for name in executors if name not in fitting):
         log.warning(
             "this node gets no jobs for %s, because its tags leave no room to announce that: shorten them", omitted
         )
-    return {**tags, EXECUTORS: ",".join(fitting)} if fitting else tags
+    return {**tags, EXECUTORS_TAG: ",".join(fitting)} if fitting else tags
 
 
-def with_tag(tags: dict[str, str], name: str, value: str) -> dict[str, str]:
+def add_tag_if_fits(tags: dict[str, str], name: str, value: str) -> dict[str, str]:
     """Add an optional tag, if it fits."""
     longer = {**tags, name: value}
     return longer if _fits_in_gossip(longer) else tags
@@ -170,7 +170,7 @@ def _fits_in_gossip(tags: dict[str, str]) -> bool:
 _FIRST_JOIN_DELAY_SECONDS: Final = 0.5
 
 
-class Joiner(Protocol):
+class GossipJoiner(Protocol):
     """The methods of the gossip layer that `join_cluster` uses."""
 
     @property
@@ -185,7 +185,7 @@ class Joiner(Protocol):
         ...
 
 
-async def join(gossip: Joiner, settings: Settings) -> None:
+async def join_cluster(gossip: GossipJoiner, settings: Settings) -> None:
     """Try the addresses in the setting `join` once, and those in `retry-join` until a node responds. With mDNS, a
     server also announces itself until cancelled. Raises an exception group with StartError after `retry-max`
     attempts."""
@@ -193,26 +193,28 @@ async def join(gossip: Joiner, settings: Settings) -> None:
     async with asyncio.TaskGroup() as group:
         for lookup in settings.lookups:
             if settings.server and lookup.provider == "mdns":
-                needed(group, announce(lookup, settings.node_name, Endpoint(*gossip.address), interval), "mDNS")
+                start_critical_task(
+                    group, announce(lookup, settings.node_name, GossipEndpoint(*gossip.address), interval), "mDNS"
+                )
         if settings.join:
             await gossip.join([(address.host, address.port) for address in settings.join])
         if settings.retry_join:
             await _retry_join(gossip, settings, interval)
 
 
-async def _retry_join(gossip: Joiner, settings: Settings, interval: float) -> None:
+async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float) -> None:
     """Retry until another node is reached. All attempts within one `interval` count as one, so that the quick first
     retries don't use up `retry-max`."""
-    configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, Address)]
+    configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, HostPort)]
     searches = [ProviderSearch(lookup) for lookup in settings.lookups]
     clock = asyncio.get_running_loop().time
     attempts, counted_at = 0, float("-inf")
     backoff = Backoff(_FIRST_JOIN_DELAY_SECONDS, interval)
     while True:
-        results = await asyncio.gather(*(search.endpoints() for search in searches))
+        results = await asyncio.gather(*(search.find_endpoints() for search in searches))
         discovered = [(host, port or settings.bind_port or GOSSIP_PORT) for result in results for host, port in result]
         # The response may come from this node itself, under another address, so a second live member is required.
-        if await gossip.join([*configured, *discovered]) and sum(member.alive for member in gossip.members()) > 1:
+        if await gossip.join([*configured, *discovered]) and sum(member.is_alive for member in gossip.members()) > 1:
             return
         if clock() - counted_at >= interval:
             attempts, counted_at = attempts + 1, clock()
@@ -221,7 +223,7 @@ async def _retry_join(gossip: Joiner, settings: Settings, interval: float) -> No
         await asyncio.sleep(backoff.next_delay())
 
 
-def statsd_sinks(settings: Settings) -> list[Statsd]:
+def create_statsd_sinks(settings: Settings) -> list[Statsd]:
     """Return a sink for each statsd server in the settings."""
     sinks: list[Statsd] = []
     for address, tags in ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags)):

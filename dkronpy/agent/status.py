@@ -11,28 +11,28 @@ from collections.abc import Callable, Collection, MutableMapping, Sequence
 from pathlib import Path
 from typing import Final, TypeVar
 
-from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.faults import Faults
-from dkronpy.core.model.nodes.order import ExecutionStatus
+from dkronpy.core.model.nodes.messages import ExecutionStatus
+from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
 from dkronpy.core.model.runs.execution import Execution, State, Trigger, execution_id
-from dkronpy.core.model.runs.explanation import why
-from dkronpy.core.planner.run import UNDEFINED
-from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, show_span
+from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, format_approximate_duration
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
 # ---- Whether a node is healthy. Brief faults don't count.
 
-PATIENCE: Final = 10.0
+MIN_FAULT_SECONDS: Final = 10.0
 """A fault must last this long before the node counts as unhealthy. A change of leader takes less."""
-INTERVAL: Final = 1.0
+HEALTH_CHECK_INTERVAL_SECONDS: Final = 1.0
 
 
-class Health:
+class NodeHealthMonitor:
     """Tracks which faults last. `faults` returns the current faults by component. `awaited` returns the components that
     are only waiting for other servers: their faults count as issues, but aren't logged as errors."""
 
@@ -47,13 +47,13 @@ class Health:
     async def run(self) -> None:
         """Check regularly until cancelled."""
         clock = asyncio.get_running_loop().time
-        await run_periodically(lambda: self.check(clock()), INTERVAL)
+        await run_periodically(lambda: self.check(clock()), HEALTH_CHECK_INTERVAL_SECONDS)
 
     def check(self, now: float) -> None:
         """Update `issues`. `now` is in seconds of a monotonic clock."""
         current = {component: faults for component, faults in self._faults().items() if faults}
         self._since = {component: self._since.get(component, now) for component in current}
-        lasting = [component for component, since in self._since.items() if now - since >= PATIENCE]
+        lasting = [component for component, since in self._since.items() if now - since >= MIN_FAULT_SECONDS]
         self.issues = [fault for component in lasting for fault in current[component]]
         errors = [component for component in lasting if component not in self._awaited()]
         if not self._logged.issuperset(errors):
@@ -66,38 +66,38 @@ class Health:
 # ---- Whether the disk of the data directory has room.
 
 # A disk is nearly full if it is below both the share and the absolute number.
-FREE_SHARE: Final = 0.05
-FREE_BYTES: Final = 5 << 30
-FREE_FILES: Final = 10_000
-DISK_INTERVAL: Final = 5.0
+MIN_FREE_SHARE: Final = 0.05
+MIN_FREE_BYTES: Final = 5 << 30
+MIN_FREE_INODES: Final = 10_000
+DISK_CHECK_INTERVAL_SECONDS: Final = 5.0
 
 
-class Disk:
+class DiskMonitor:
     """Checks regularly whether the disk of a directory is nearly full."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._thread = Threads("the disk of the data directory")
+        self._thread = DaemonThreadPool("the disk of the data directory")
         self.faults: list[str] = []
 
     async def run(self) -> None:
-        await run_periodically(self._check, DISK_INTERVAL)
+        await run_periodically(self._check, DISK_CHECK_INTERVAL_SECONDS)
 
     async def _check(self) -> None:
         try:
-            self.faults = await self._thread.run(lack_of_room, self._directory)
+            self.faults = await self._thread.run(check_free_space, self._directory)
         except OSError as error:  # the components that use the directory report this error
             log.debug("can't look at the disk: %s", error)
 
 
-def lack_of_room(directory: Path) -> list[str]:
+def check_free_space(directory: Path) -> list[str]:
     """Return a message each if the directory's disk is short of space or of inodes. Raises OSError."""
     disk = os.statvfs(directory)
     free = disk.f_bavail * disk.f_frsize
     faults: list[str] = []
-    if free < FREE_BYTES and disk.f_bavail < disk.f_blocks * FREE_SHARE:
+    if free < MIN_FREE_BYTES and disk.f_bavail < disk.f_blocks * MIN_FREE_SHARE:
         faults.append(f"the disk of {directory} has {free >> 20} MB left")
-    if disk.f_favail < min(FREE_FILES, disk.f_files * FREE_SHARE):
+    if disk.f_favail < min(MIN_FREE_INODES, disk.f_files * MIN_FREE_SHARE):
         faults.append(f"the disk of {directory} has room for {disk.f_favail} more files (inodes)")
     return faults
 
@@ -105,7 +105,7 @@ def lack_of_room(directory: Path) -> list[str]:
 # ---- Notifies systemd of the node's state with datagrams to `NOTIFY_SOCKET`, as sd_notify(3) describes.
 
 
-class Systemd:
+class SystemdNotifier:
     """Sends notifications to systemd. It does nothing if systemd has not asked for them."""
 
     def __init__(self, environment: MutableMapping[str, str]) -> None:
@@ -114,15 +114,15 @@ class Systemd:
         self._has_watchdog = bool(environment.pop("WATCHDOG_USEC", ""))
         environment.pop("WATCHDOG_PID", None)
 
-    def ready(self) -> None:
+    def notify_ready(self) -> None:
         self._notify("READY=1")
 
-    def alive(self) -> None:
+    def notify_alive(self) -> None:
         """Keep systemd from restarting the node (`WatchdogSec=`)."""
         if self._has_watchdog:
             self._notify("WATCHDOG=1")
 
-    def stopping(self) -> None:
+    def notify_stopping(self) -> None:
         self._notify("STOPPING=1")
 
     def _notify(self, state: str) -> None:
@@ -139,11 +139,11 @@ class Systemd:
 
 # ---- The status that SIGQUIT logs: running, queued and upcoming runs.
 
-SHOWN: Final = 50
+MAX_LINES_PER_LIST: Final = 50
 _Item = TypeVar("_Item")
 
 
-async def log_cluster(mirror: Mirror, jobs: JobJson, now: TimeNs) -> None:
+async def log_cluster(mirror: Mirror, jobs: JobJsonCache, now: TimeNs) -> None:
     """Log the running, queued and upcoming runs of the whole cluster, from `mirror`, the server's copy of the store."""
     if mirror.fault is not None:
         log.warning("%s: what follows may be out of date", mirror.fault)
@@ -152,7 +152,7 @@ async def log_cluster(mirror: Mirror, jobs: JobJson, now: TimeNs) -> None:
     waiting = [run for run in runs if run.state is State.QUEUED]
     upcoming = [(time, job, Trigger.SCHEDULE) for time, job in await jobs.upcoming()]
     upcoming += [(trigger.value.at, job, trigger.value.kind) for (job, _), trigger in mirror.triggers.items()]
-    paused = "; all scheduling is paused" if mirror.pause is not None and mirror.pause.value.holds else ""
+    paused = "; all scheduling is paused" if mirror.pause is not None and mirror.pause.value.is_active else ""
     log.info("%d in flight, %d waiting, %d to come%s", len(active), len(waiting), len(upcoming), paused)
 
     # A run takes one slot of its concurrency group, even if it has executions on several nodes.
@@ -162,7 +162,7 @@ async def log_cluster(mirror: Mirror, jobs: JobJson, now: TimeNs) -> None:
         if not (name := run.concurrency_group):
             return ""
         group = mirror.concurrency_groups.get(name)
-        slots = UNDEFINED if group is None else group.value.max
+        slots = DEFAULT_GROUP_SLOTS if group is None else group.value.max
         return f"; {used[name]} of {slots} places in {name} are taken"
 
     _log_items(active, lambda run: (run.job, run.id, f"{_describe_progress(run, now)}{describe_slots(run)}"))
@@ -183,10 +183,10 @@ def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
 
 def _log_items(items: Sequence[_Item], describe: Callable[[_Item], tuple[str, str, str]]) -> None:
     """Log a line for each of the first items. `describe` returns an item's (job, execution id, text)."""
-    for job, execution, text in map(describe, items[:SHOWN]):
+    for job, execution, text in map(describe, items[:MAX_LINES_PER_LIST]):
         log.info("%s", text, extra={"job": job} | ({"execution": execution} if execution else {}))
-    if len(items) > SHOWN:
-        log.info("and %d more", len(items) - SHOWN)
+    if len(items) > MAX_LINES_PER_LIST:
+        log.info("and %d more", len(items) - MAX_LINES_PER_LIST)
 
 
 def _describe_progress(run: Execution, now: TimeNs) -> str:
@@ -196,13 +196,13 @@ def _describe_progress(run: Execution, now: TimeNs) -> str:
 
 
 def _describe_wait(run: Execution, now: TimeNs) -> str:
-    if run.waits:
-        return f"waiting {_format_time(run.decided, now)}: {why(run)}"
+    if run.is_waiting:
+        return f"waiting {_format_time(run.decided, now)}: {explain_reason(run)}"
     return f"attempt {run.attempt} on {run.node} {_format_time(run.not_before, now)}"
 
 
 def _format_time(time: TimeNs, now: TimeNs) -> str:
     """Return a time and its distance: `since 2026-11-21T07:00:00Z (5m)`, `at 2026-11-21T07:10:00Z (in 5m)`."""
-    shown = rfc3339(time - time % MILLISECOND)
-    span = show_span(abs(time - now) / SECOND)
+    shown = format_rfc3339(time - time % MILLISECOND)
+    span = format_approximate_duration(abs(time - now) / SECOND)
     return f"at {shown} (in {span})" if time > now else f"since {shown} ({span})"

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from dkronpy.cluster.config import Backend, Settings
-from dkronpy.cluster.replication.files import DataDirectory, Membership, ReplicationError, Stage
+from dkronpy.cluster.replication.data_directory import DataDirectory, Membership, ReplicationError, StoreStage
 from dkronpy.core.model.faults import StartError
 from dkronpy.runner.spool import replace_file
-from dkronpy.storage.history.contract import History, HistoryError, OutputLimit, everything
+from dkronpy.storage.history.contract import History, HistoryError, OutputLimit, keep_whole_output
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreError, StoreOptions
 
@@ -35,7 +35,7 @@ def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
     backend, directory = settings.backend, DataDirectory(settings.data_dir)
     # An embedded store that several servers share is an etcd process on each of them.
-    if membership_of(settings).stage is Stage.MEMBER:
+    if read_membership(settings).stage is StoreStage.MEMBER:
         return import_module("dkronpy.storage.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
     options = StoreOptions(
         directory.store,
@@ -56,17 +56,17 @@ def make_store(settings: Settings) -> Store:
         raise StartError(f"backend-machine: {error}") from error
 
 
-def membership_of(settings: Settings) -> Membership:
+def read_membership(settings: Settings) -> Membership:
     """Return whether this server's store is external, its own, or shared with other servers. Raises StartError."""
     if settings.backend is not Backend.EMBEDDED:
-        return Membership(Stage.OUTSIDE)
+        return Membership(StoreStage.OUTSIDE)
     try:
-        return DataDirectory(settings.data_dir).membership()
+        return DataDirectory(settings.data_dir).load_membership()
     except (ReplicationError, OSError) as error:
-        raise unopened(settings, error) from error
+        raise make_open_error(settings, error) from error
 
 
-def unopened(settings: Settings, error: Exception) -> StartError:
+def make_open_error(settings: Settings, error: Exception) -> StartError:
     """Return the error for a store or history that can't be opened. It names the settings to check."""
     is_external = settings.backend is not Backend.EMBEDDED
     hint = " (check backend-machine, backend-username and backend-password)" if is_external else ""
@@ -75,7 +75,7 @@ def unopened(settings: Settings, error: Exception) -> StartError:
 
 
 def make_history(
-    settings: Settings, store: Store, *, landmark: str = "", output_limit: OutputLimit = everything
+    settings: Settings, store: Store, *, landmark: str = "", output_limit: OutputLimit = keep_whole_output
 ) -> History:
     """Return the run history, not yet open. For the options see `HistoryOptions`. Raises StartError if its package is
     missing or its address is wrong."""
@@ -111,7 +111,7 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
             await history.open()
             stack.push_async_callback(history.close)
         except (StoreError, HistoryError, OSError) as error:
-            raise unopened(settings, error) from error
+            raise make_open_error(settings, error) from error
         yield history
 
 
@@ -119,7 +119,7 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
 # store is moved, the old secrets can still be read with it.
 
 
-def store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
+def load_store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
     """Return the key in the data directory, or nothing if there is none and none should be created. Raises
     StartError."""
     path = DataDirectory(data_dir).store_key

@@ -10,22 +10,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.model.cluster_zone import TAG
+from dkronpy.core.model.cluster_zone import TIMEZONE_TAG
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.schedule import ScheduleError, local_zone
-from dkronpy.core.schedule.zone_names import is_same_clock, known_zone
-from dkronpy.core.schedule.zones import HOST_FILES, present_zone
+from dkronpy.core.schedule.zone_names import have_same_offsets, load_zone
+from dkronpy.core.schedule.zones import HOST_ZONE_FILES, read_host_zone
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
+from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
-INTERVAL: Final = 5.0
+CHECK_INTERVAL_SECONDS: Final = 5.0
 
 
-class HostZone:
+class HostZoneMonitor:
     """Reports when the host's time zone changes, because the node only reads it at its start."""
 
     def __init__(self) -> None:
@@ -35,20 +35,20 @@ class HostZone:
 
     async def run(self) -> None:
         """Check regularly until cancelled."""
-        await run_periodically(lambda: asyncio.to_thread(self.check), INTERVAL)
+        await run_periodically(lambda: asyncio.to_thread(self.check), CHECK_INTERVAL_SECONDS)
 
     def check(self) -> None:
         """Compare the host's zone with its zone at the first check."""
         # Finding the name of a copied /etc/localtime is slow, so it is only done when the files have changed.
-        files = [(path.resolve(), _read_if_exists(path)) for path in HOST_FILES]
+        files = [(path.resolve(), _read_if_exists(path)) for path in HOST_ZONE_FILES]
         if files == self._files:
             return
         try:
-            name = present_zone()
+            name = read_host_zone()
         except ScheduleError:
             name = "a zone without a name"
         self._files, self._initial_zone = files, self._initial_zone or name
-        if is_same_clock(name, self._initial_zone):
+        if have_same_offsets(name, self._initial_zone):
             self.faults = []
             return
         change = f"the host's time zone has changed from {self._initial_zone} to {name} since the agent started"
@@ -64,12 +64,12 @@ def _read_if_exists(path: Path) -> bytes | None:
 
 
 @dataclass
-class ZoneKeeper:
+class ClusterZoneKeeper:
     """Stores the cluster's time zone, and reports servers with another zone. It runs on the server called `_name`."""
 
     _name: str
     _mirror: Mirror
-    _zones: ClusterZones
+    _zones: ClusterZoneWriter
     _nodes: Callable[[], Sequence[Member]]
 
     async def run(self) -> None:
@@ -79,28 +79,28 @@ class ZoneKeeper:
         while True:
             revision = mirror.revision
             try:
-                await self.record()
+                await self.update_record()
             except StoreError as error:
                 log.warning("can't record the cluster's time zone, trying again: %s", error)
-                await asyncio.sleep(INTERVAL)
+                await asyncio.sleep(CHECK_INTERVAL_SECONDS)
                 continue
             if mirror.zone is None:
                 # Only a leader sets the first zone, so try again as soon as the store changes.
-                await mirror.reached(revision + 1)
+                await mirror.wait_for_revision(revision + 1)
                 continue
             if mirror.zone.name != logged:
                 logged = mirror.zone.name
                 log.info("jobs without a time zone run in the cluster's, %s", logged)
                 for fault in self.faults():
                     log.warning("%s", fault)
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(CHECK_INTERVAL_SECONDS)
 
-    async def record(self) -> None:
+    async def update_record(self) -> None:
         """Store the leader's zone if the cluster has none. With a single server, the stored zone follows that server's
         host. It is pinned once there is another server. Raises StoreError."""
         record, epoch, own_zone = self._mirror.zone, self._mirror.epoch, local_zone()
         if record is None and epoch is not None and epoch.value.node == self._name:
-            await self._zones.begin(own_zone, server=self._name)
+            await self._zones.initialize(own_zone, server=self._name)
             record = self._mirror.zone
         if record is None or not record.follows:
             return
@@ -116,18 +116,22 @@ class ZoneKeeper:
     def faults(self) -> list[str]:
         """Return what is wrong with the zone of this server."""
         faults = self._describe_mismatch(self._name, local_zone())
-        if (record := self._mirror.zone) is not None and known_zone(record.name) is None:
+        if (record := self._mirror.zone) is not None and load_zone(record.name) is None:
             faults.insert(0, f"the server {self._name} only knows the current rule of {record.name}: update its tzdata")
         return faults
 
     def warnings(self) -> list[str]:
         """Return what is wrong with the zones of this server and the others."""
-        others = [(node.name, node.tags[TAG]) for node in self._other_servers() if node.alive and TAG in node.tags]
+        others = [
+            (node.name, node.tags[TIMEZONE_TAG])
+            for node in self._other_servers()
+            if node.is_alive and TIMEZONE_TAG in node.tags
+        ]
         return [*self.faults(), *(text for other in sorted(others) for text in self._describe_mismatch(*other))]
 
     def _describe_mismatch(self, server: str, name: str) -> list[str]:
         record = self._mirror.zone
-        if record is None or is_same_clock(name, record.name):
+        if record is None or have_same_offsets(name, record.name):
             return []
         stored = record.name
         fix = f"restart it with TZ={stored}, or move these jobs with dkron settings set --timezone {name}"

@@ -7,20 +7,20 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.auth.accounts import PeopleRoutes, RoleRoutes, SessionRoutes, TokenRoutes
-from dkronpy.api.auth.callers import Callers
+from dkronpy.api.auth.accounts import RoleRoutes, SessionRoutes, TokenRoutes, UserRoutes
+from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.link_owners import LinkOwners
 from dkronpy.api.auth.links import LinkRoutes
-from dkronpy.api.auth.middleware import Admission
+from dkronpy.api.auth.middleware import ApiMiddleware
 from dkronpy.api.auth.oidc.routes import SignInRoutes
-from dkronpy.api.auth.owner_check import OwnerUpkeep
-from dkronpy.api.base.access import Visibilities
-from dkronpy.api.base.context import Context, Hooks, Services
+from dkronpy.api.auth.owner_check import OwnerMaintenance
+from dkronpy.api.base.access import VisibilityCache
+from dkronpy.api.base.context import ApiContext, ApiHooks, Services
 from dkronpy.api.base.execution_reader import ExecutionReader
-from dkronpy.api.base.job_json import JobJson
-from dkronpy.api.base.requests import MAX_BODY
-from dkronpy.api.base.routing import Resource as Resource  # MOVED
-from dkronpy.api.base.streams import Streams
+from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.requests import MAX_BODY_BYTES
+from dkronpy.api.base.routing import Resource
+from dkronpy.api.base.streams import SseStreams
 from dkronpy.api.cluster.expvar import ExpvarRoutes
 from dkronpy.api.cluster.joining import JoiningRoutes
 from dkronpy.api.cluster.monitoring import HealthRoutes, MetricsRoutes
@@ -28,8 +28,8 @@ from dkronpy.api.cluster.nodes import ExecutorRoutes, NodeRoutes
 from dkronpy.api.cluster.pause import PauseRoutes
 from dkronpy.api.cluster.routes import ClusterRoutes, KeyringRoutes, SettingsRoutes
 from dkronpy.api.cluster.servers import ServerRoutes
-from dkronpy.api.jobs.activity import ActivityRoutes, ChangeRoutes
 from dkronpy.api.jobs.apply import ApplyRoutes
+from dkronpy.api.jobs.audit_log import AuditLogRoutes, ChangeRoutes
 from dkronpy.api.jobs.calendars import CalendarRoutes
 from dkronpy.api.jobs.folders import FolderRoutes
 from dkronpy.api.jobs.graph import GraphRoutes
@@ -39,37 +39,37 @@ from dkronpy.api.jobs.routes import JobRoutes
 from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.jobs.search import JobSearchRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
-from dkronpy.api.openapi import DocumentRoutes
+from dkronpy.api.openapi import OpenApiRoutes
 from dkronpy.api.runs.backfills import BackfillRoutes
 from dkronpy.api.runs.executions import ExecutionRoutes
 from dkronpy.api.runs.explain import ExplainRoutes
-from dkronpy.api.runs.external_runs import PingRoutes, RecordRoutes
+from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
 from dkronpy.api.runs.history import HistoryRoutes, RetentionRoutes
 from dkronpy.api.runs.imports import ImportRoutes
 from dkronpy.api.runs.output import OutputRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
-UPKEEP: Final = web.AppKey("upkeep", OwnerUpkeep)
+MAINTENANCE_KEY: Final = web.AppKey("upkeep", OwnerMaintenance)
 """The key of the background work that the agent has to run while it serves the application."""
 
 
-RouteFactory = Callable[[Context], Iterable[Resource]]
+RouteFactory = Callable[[ApiContext], Iterable[Resource]]
 
 
-def application(
-    services: Services, job_json: JobJson, hooks: Sequence[Hooks] = (), factories: Iterable[RouteFactory] = ()
+def create_application(
+    services: Services, job_json: JobJsonCache, hooks: Sequence[ApiHooks] = (), factories: Iterable[RouteFactory] = ()
 ) -> web.Application:
     """Build the API of one server: the core's routes with the features' `hooks`, and the routes from their `factories`.
     Turn off the access log of the aiohttp runner, because the paths of signed links are secrets."""
     job_json.extend([one.job_fields for one in hooks])
-    callers = Callers(services)
-    admission = Admission(services, callers, hooks)
-    streams = Streams(admission.still_admits, admission.add_headers)
+    callers = Authenticator(services)
+    admission = ApiMiddleware(services, callers, hooks)
+    streams = SseStreams(admission.is_still_allowed, admission.add_headers)
     executions = ExecutionReader(services.mirror, services.history, services.catalog.feed)
-    context = Context(services, job_json, executions, streams, Visibilities(services.mirror), hooks)
-    app = web.Application(client_max_size=MAX_BODY)
+    context = ApiContext(services, job_json, executions, streams, VisibilityCache(services.mirror), hooks)
+    app = web.Application(client_max_size=MAX_BODY_BYTES)
     owners = LinkOwners(context, callers)
-    app[UPKEEP] = OwnerUpkeep(services, owners)
+    app[MAINTENANCE_KEY] = OwnerMaintenance(services, owners)
     resources = (
         JobRoutes(context),
         FolderRoutes(context),
@@ -80,7 +80,7 @@ def application(
         TriggerRoutes(context),
         LinkRoutes(context, owners),
         ImportRoutes(context),
-        RecordRoutes(context),
+        ExternalRunRoutes(context),
         PingRoutes(context),
         OutputRoutes(context),
         ScheduleRoutes(context),
@@ -90,7 +90,7 @@ def application(
         BackfillRoutes(context),
         ExplainRoutes(context),
         ChangeRoutes(context),
-        ActivityRoutes(context),
+        AuditLogRoutes(context),
         RestoreRoutes(context),
         ApplyRoutes(context),
         HealthRoutes(context),
@@ -101,9 +101,9 @@ def application(
         RoleRoutes(context),
         TokenRoutes(context, callers, owners),
         SettingsRoutes(context),
-        SignInRoutes(context, callers.access_of_person),
+        SignInRoutes(context, callers.access_of_user),
         SessionRoutes(context, callers),
-        PeopleRoutes(context, callers, owners),
+        UserRoutes(context, callers, owners),
         RetentionRoutes(context),
         KeyringRoutes(context),
         JoiningRoutes(context),
@@ -111,12 +111,12 @@ def application(
         HistoryRoutes(context),
         NodeRoutes(context),
         ExecutorRoutes(context),
-        DocumentRoutes(),
+        OpenApiRoutes(),
         MetricsRoutes(services.metrics),
         ExpvarRoutes(context),
         *(resource for factory in factories for resource in factory(context)),
     )
-    app.add_routes(admission.routes(route for resource in resources for route in resource.routes()))
+    app.add_routes(admission.wrap_routes(route for resource in resources for route in resource.routes()))
 
     async def end_streams(_: web.Application) -> None:
         streams.close()

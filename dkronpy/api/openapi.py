@@ -12,16 +12,16 @@ from aiohttp import web
 
 from dkronpy.api.base.describe import MediaTypes
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.options.executors import known
-from dkronpy.core.options.options import Description, Option
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.options.executors import known_executors
+from dkronpy.core.options.options import PluginDescription, PluginOption
 
 _DOCUMENT_PATHS: Final = (Path(__file__).with_name("openapi.yaml"), Path(__file__).parents[2] / "openapi.yaml")
 """The file's paths in an installed package and in a checkout."""
 _SCHEMAS_HEADING: Final = "\n  schemas:\n"
 
 
-def document() -> Path:
+def find_openapi_file() -> Path:
     """Return the path of openapi.yaml. Raises FileNotFoundError if the installation lacks it."""
     for path in _DOCUMENT_PATHS:
         if path.is_file():
@@ -29,7 +29,7 @@ def document() -> Path:
     raise FileNotFoundError("openapi.yaml is not part of this installation")
 
 
-def option_schema(executor: Description) -> dict[str, Any]:
+def option_schema(executor: PluginDescription) -> dict[str, Any]:
     """Return the OpenAPI schema for the `executor_config` of an executor, under the schema's name."""
     name = re.sub(r"[^\w.-]", "", f"{executor.name[:1].upper()}{executor.name[1:]}Options", flags=re.ASCII)
     required = [option.name for option in executor.options if option.required]
@@ -38,21 +38,21 @@ def option_schema(executor: Description) -> dict[str, Any]:
     return {name: {"type": "object", "description": executor.description, **more, "properties": properties}}
 
 
-def _describe_option(option: Option) -> dict[str, Any]:
+def _describe_option(option: PluginOption) -> dict[str, Any]:
     more = {"enum": [*option.choices], "default": option.default, "description": option.description}
     return {"type": "string", "x-type": option.type.value, **{key: value for key, value in more.items() if value}}
 
 
-class DocumentRoutes(Resource, tag="cluster"):
+class OpenApiRoutes(Resource, tag="cluster"):
     def __init__(self) -> None:
-        self._describe_option = document().read_text("utf-8")
+        self._describe_option = find_openapi_file().read_text("utf-8")
 
-    @route("GET /v1/openapi.yaml", Need.SIGN_IN)
+    @route("GET /v1/openapi.yaml", Permission.SIGN_IN)
     async def openapi(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"application/yaml": {}})]:
         """This document."""
         # The file lacks the options of executors that other packages have installed, so they are added here.
         schemas: dict[str, Any] = {}
-        for executor in known().values():
+        for executor in known_executors().values():
             schemas |= option_schema(executor)
         more = {name: schema for name, schema in schemas.items() if f"\n    {name}:\n" not in self._describe_option}
         added = textwrap.indent(yaml.safe_dump(more, sort_keys=False), "    ") if more else ""

@@ -9,13 +9,13 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from dkronpy.cli.base.context import CommandError, Context
-from dkronpy.cli.base.output import OutputError, plain
+from dkronpy.cli.base.context import CommandContext, CommandError
+from dkronpy.cli.base.output import StdoutError, sanitize
 from dkronpy.cli.base.parser import Subcommands, add_command, argument_type, global_options, make_parser
 from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
-from dkronpy.core.options.checks import CheckStatus, worst
-from dkronpy.core.values.units import SECOND, parse_duration, show_span
+from dkronpy.core.options.checks import CheckStatus, worst_status
+from dkronpy.core.values.units import SECOND, format_approximate_duration, parse_duration
 
 _HELP_SUMMARY: Final = "check a job's last result and its age, or the cluster, as a Nagios plugin"
 _HELP_DETAILS: Final = """\
@@ -51,7 +51,7 @@ _MAX_OUTPUT_BYTES: Final = 3000
 
 def add_commands(commands: Subcommands) -> None:
     examples = ["dkron check backup --warning 26h --critical 50h", "dkron check"]
-    _add_options(add_command(commands, "check", check, _HELP_SUMMARY, more=_HELP_DETAILS, examples=examples))
+    _add_options(add_command(commands, "check", run_check, _HELP_SUMMARY, details=_HELP_DETAILS, examples=examples))
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -61,12 +61,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     _add_options(parser)
     try:
         arguments = parser.parse_args(argv)
-        with Context.of(arguments) as context:
-            return check(context, arguments)
+        with CommandContext.from_arguments(arguments) as context:
+            return run_check(context, arguments)
     except SystemExit as end:
         # argparse exits with 2 for invalid options, which Nagios would read as critical.
         return CheckStatus.UNKNOWN.code if end.code else 0
-    except OutputError:
+    except StdoutError:
         discard_output()
         return CheckStatus.UNKNOWN.code
 
@@ -83,7 +83,7 @@ def _parse_age_seconds(text: str) -> float:
     return parse_duration(text) / SECOND
 
 
-def check(context: Context, arguments: argparse.Namespace) -> int:
+def run_check(context: CommandContext, arguments: argparse.Namespace) -> int:
     if arguments.job is not None:
         return _check_job(context, arguments)
     if (arguments.warning, arguments.critical) != (None, None):
@@ -91,17 +91,17 @@ def check(context: Context, arguments: argparse.Namespace) -> int:
     return _check_cluster(context)
 
 
-def _check_cluster(context: Context) -> int:
+def _check_cluster(context: CommandContext) -> int:
     try:
         overview = context.client.overview()
     except (ClientError, CommandError) as error:
-        return _report(context, CheckStatus.UNKNOWN, _CLUSTER_LABEL, plain(str(error)))
+        return _report(context, CheckStatus.UNKNOWN, _CLUSTER_LABEL, sanitize(str(error)))
     leader, issues = overview["leader"], overview["issues"]
     alarms: list[dict[str, str]] = overview.get("alarms", [])
     broken: int = overview["jobs"].get("in_outage", 0)
-    remarks = [f"{leader} leads" if leader else "no server leads", *map(plain, issues)]
+    remarks = [f"{leader} leads" if leader else "no server leads", *map(sanitize, issues)]
     if alarms:
-        remarks.append(f"alarms: {', '.join(plain(alarm['name']) for alarm in alarms)}")
+        remarks.append(f"alarms: {', '.join(sanitize(alarm['name']) for alarm in alarms)}")
     if broken:
         remarks.append(f"{broken} {'job does' if broken == 1 else 'jobs do'} not work")
     status = CheckStatus.WARNING if alarms or broken else CheckStatus.OK
@@ -112,7 +112,7 @@ def _check_cluster(context: Context) -> int:
     return _report(context, status, _CLUSTER_LABEL, "; ".join(remarks), data, alarm_texts)
 
 
-def _check_job(context: Context, arguments: argparse.Namespace) -> int:
+def _check_job(context: CommandContext, arguments: argparse.Namespace) -> int:
     try:
         job = context.client.job(arguments.job)
         query = {"status": _ENDED_STATES, "output_size_limit": str(_MAX_OUTPUT_BYTES)}
@@ -122,8 +122,8 @@ def _check_job(context: Context, arguments: argparse.Namespace) -> int:
         )
         alarms: list[str] = context.client.health()[1].get("alarms", [])
     except (ClientError, CommandError) as error:
-        return _report(context, CheckStatus.UNKNOWN, arguments.job, plain(str(error)))
-    alarm_remark = f"; alarms of the cluster: {plain(', '.join(alarms))}" if alarms else ""
+        return _report(context, CheckStatus.UNKNOWN, arguments.job, sanitize(str(error)))
+    alarm_remark = f"; alarms of the cluster: {sanitize(', '.join(alarms))}" if alarms else ""
     # A shadow job only records when it would have run, so it has no result.
     if job.get("shadow"):
         return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{alarm_remark}")
@@ -142,14 +142,16 @@ def _find_ongoing_problem(job: Job) -> tuple[CheckStatus, str]:
     """Return the status that a broken parent job or an ongoing outage implies, and a remark to append to the
     message."""
     if blockers := job.get("blocked_by"):
-        return CheckStatus.CRITICAL, f", blocked by {plain(', '.join(blockers))}"
+        return CheckStatus.CRITICAL, f", blocked by {sanitize(', '.join(blockers))}"
     if outage := job.get("outage"):
         status, description = _VERDICT_BY_OUTAGE_PROBLEM.get(outage["problem"], (CheckStatus.WARNING, "it is broken"))
         return status, f", {description}"
     return CheckStatus.OK, ""
 
 
-def _report_run(context: Context, job: Job, newest: Execution, arguments: argparse.Namespace, alarm_remark: str) -> int:
+def _report_run(
+    context: CommandContext, job: Job, newest: Execution, arguments: argparse.Namespace, alarm_remark: str
+) -> int:
     now = context.now
     finished = datetime.fromisoformat(newest["finished_at"]) if newest["finished_at"] else now
     age = max((now - finished).total_seconds(), 0.0)
@@ -157,13 +159,13 @@ def _report_run(context: Context, job: Job, newest: Execution, arguments: argpar
     missed = job.get("last_missed")
     overdue = missed is not None and datetime.fromisoformat(missed) > finished
     if overdue and job.get("check"):  # the stored status dates from before the missed run
-        result = worst((result, CheckStatus.UNKNOWN))
+        result = worst_status((result, CheckStatus.UNKNOWN))
     remark = ", a run was missed since" if overdue else ""
     problem_status, problem_remark = _find_ongoing_problem(job)
     # A failed run already explains the outage, so it is only mentioned after a success or if a parent blocks the job.
     if problem_remark and (result is CheckStatus.OK or job.get("blocked_by")):
         outdated = job.get("check") and problem_status is CheckStatus.CRITICAL
-        result, remark = worst((result, CheckStatus.UNKNOWN if outdated else problem_status)), problem_remark
+        result, remark = worst_status((result, CheckStatus.UNKNOWN if outdated else problem_status)), problem_remark
     age_statuses = [
         status
         for status, limit in ((CheckStatus.WARNING, arguments.warning), (CheckStatus.CRITICAL, arguments.critical))
@@ -173,10 +175,12 @@ def _report_run(context: Context, job: Job, newest: Execution, arguments: argpar
     disabled = ", job is disabled" if job["disabled"] else ""
     first, _, rest = newest["output"].replace("\r", "").partition("\n")
     text, _, plugin_data = first.partition("|")
-    plugin_text = f": {plain(text.strip())}" if job.get("check") and text.strip() else ""
-    message = f"{newest['state']} {show_span(age)} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
+    plugin_text = f": {sanitize(text.strip())}" if job.get("check") and text.strip() else ""
+    message = (
+        f"{newest['state']} {format_approximate_duration(age)} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
+    )
     data = _format_performance_data(newest, age, arguments, plugin_data)
-    return _report(context, worst((result, *age_statuses)), job["name"], message, data, rest)
+    return _report(context, worst_status((result, *age_statuses)), job["name"], message, data, rest)
 
 
 def _format_performance_data(newest: Execution, age: float, arguments: argparse.Namespace, plugin_data: str) -> str:
@@ -189,14 +193,16 @@ def _format_performance_data(newest: Execution, age: float, arguments: argparse.
         data.append(f"duration={took.total_seconds():.3f}s;;;0")
     if newest["exit_code"] is not None:
         data.append(f"exit_code={newest['exit_code']}")
-    return " ".join([*data, *([plain(plugin_data.strip())] if newest.get("check") and plugin_data.strip() else [])])
+    return " ".join([*data, *([sanitize(plugin_data.strip())] if newest.get("check") and plugin_data.strip() else [])])
 
 
-def _report(context: Context, status: CheckStatus, job: str, message: str, data: str = "", details: str = "") -> int:
+def _report(
+    context: CommandContext, status: CheckStatus, job: str, message: str, data: str = "", details: str = ""
+) -> int:
     suffix = f" | {data}" if data else ""
     # Nagios reads everything after the first | as performance data.
-    context.output.line(f"{status.upper()} - {plain(job)}: {message.replace('|', '/')}{suffix}")
+    context.output.print_line(f"{status.upper()} - {sanitize(job)}: {message.replace('|', '/')}{suffix}")
     for line in details.splitlines():
-        context.output.line(plain(line))
+        context.output.print_line(sanitize(line))
     context.output.flush()
     return status.code

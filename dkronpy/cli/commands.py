@@ -9,11 +9,18 @@ from collections.abc import Sequence
 from importlib import import_module
 from typing import Final
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.parser import EXITS, Parser, add_command, add_subcommands, global_options, make_parser
-from dkronpy.cli.tools import version_text
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.parser import (
+    EXIT_CODES_HELP,
+    CommandParser,
+    add_command,
+    add_subcommands,
+    global_options,
+    make_parser,
+)
+from dkronpy.cli.tools import format_version
 
-SECTIONS: Final = {
+COMMAND_MODULES_BY_SECTION: Final = {
     "jobs": {
         "job": "jobs.commands",
         "apply": "jobs.apply",
@@ -60,8 +67,8 @@ SECTIONS: Final = {
     "data": {
         "import": "migration.imports",
         "compare": "migration.compare",
-        "take": "migration.switches",
-        "give-back": "migration.switches",
+        "take": "migration.cutover",
+        "give-back": "migration.cutover",
         "backup": "cluster.backup",
         "restore": "cluster.backup",
         "replay": "cluster.replay",
@@ -77,7 +84,7 @@ SECTIONS: Final = {
     },
 }
 """The module of each command, below `dkronpy.cli`, grouped as in `dkron --help`. Each defines `add_commands`."""
-_MODULES: Final = {name: module for section in SECTIONS.values() for name, module in section.items()}
+_MODULES: Final = {name: module for section in COMMAND_MODULES_BY_SECTION.values() for name, module in section.items()}
 _JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
     "jobs.edit",
@@ -93,12 +100,14 @@ _JOB_SUBCOMMAND_MODULES: Final = (
 """The modules that add further subcommands to `dkron job`. Each defines `add_commands_to`."""
 
 
-def build_parser(name: str = "", subcommand: str = "", *_: str) -> Parser:
+def build_parser(name: str = "", subcommand: str = "", *_: str) -> CommandParser:
     """Build a parser for the command `name`. If there is no such command, build the parser for all commands."""
     parser = make_parser("dkron", "a cluster-wide cron that never loses a run", parents=[global_options()])
-    parser.epilog = f"If the server requires a token, set DKRON_API_TOKEN.\n\n{EXITS}"
-    parser.sections = SECTIONS
-    parser.add_argument("-v", "--version", action="version", version=version_text(), help="print the version and exit")
+    parser.epilog = f"If the server requires a token, set DKRON_API_TOKEN.\n\n{EXIT_CODES_HELP}"
+    parser.sections = COMMAND_MODULES_BY_SECTION
+    parser.add_argument(
+        "-v", "--version", action="version", version=format_version(), help="print the version and exit"
+    )
     commands = add_subcommands(parser)
     module = _MODULES.get(name)
     for module_name in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
@@ -112,7 +121,7 @@ def build_parser(name: str = "", subcommand: str = "", *_: str) -> Parser:
     return parser
 
 
-def words(argv: Sequence[str]) -> list[str]:
+def find_positional_words(argv: Sequence[str]) -> list[str]:
     """Return the arguments that remain without options and the values of global options. The first names the
     command."""
     global_flags = global_options()._option_string_actions  # all of them take a value
@@ -123,7 +132,7 @@ def words(argv: Sequence[str]) -> list[str]:
     ]
 
 
-def show_help(context: Context, arguments: argparse.Namespace) -> int | None:
+def show_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
     # argparse prints the help and exits here, except for commands that parse their own options, such as `agent`.
     parsed = build_parser().parse_args([*arguments.words, "--help"])
     return parsed.run(context, parsed)

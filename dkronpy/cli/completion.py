@@ -7,7 +7,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Final
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 SHELLS: Final = ("bash", "zsh", "fish")
@@ -28,9 +28,9 @@ def add_commands(commands: Subcommands) -> None:
     completion.add_argument("shell", choices=SHELLS)
 
 
-def print_completion(context: Context, arguments: Namespace) -> None:
+def print_completion(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.cli.commands import build_parser
-    from dkronpy.cli.completion_scripts import bash, fish, grammar, zsh
+    from dkronpy.cli.completion_scripts import render_bash, render_fish, render_zsh, walk_commands
 
-    render = {"bash": bash, "zsh": zsh, "fish": fish}[arguments.shell]
-    context.output.write(render(list(grammar(build_parser()))))
+    render = {"bash": render_bash, "zsh": render_zsh, "fish": render_fish}[arguments.shell]
+    context.output.write(render(list(walk_commands(build_parser()))))

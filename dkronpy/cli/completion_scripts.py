@@ -7,73 +7,77 @@ import argparse
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from dkronpy.cli.base.parser import Parser
+from dkronpy.cli.base.parser import CommandParser
 
 # ---- What shells need to know about the command line: all commands, their options and their values.
 
 
-class Listed(NamedTuple):
+class ListedValues(NamedTuple):
     """Values that the shell gets by running `dkron COMMAND` and cutting out one column, counted from 1. With
     `needs_job`, the shell appends the job name that the user has already typed."""
 
     command: str
     column: int = 1
-    of_job: bool = False
+    needs_job: bool = False
 
 
-Values = tuple[str, ...] | Listed | None
+CompletionValues = tuple[str, ...] | ListedValues | None
 """The values that an option or argument accepts: fixed choices, `FILE_NAMES`, a listing, or None for any text."""
-FILES: Final = ("<file>",)
+FILE_NAMES: Final = ("<file>",)
 _VALUES_BY_METAVAR: Final = {
-    "JOB": Listed("job list"),
-    "NODE": Listed("node list"),
-    "GROUP": Listed("group list"),
-    "CALENDAR": Listed("calendar list"),
-    "CHANNEL": Listed("channel list"),
-    "EXECUTOR": Listed("executor list"),
-    **dict.fromkeys(("FILE", "FILE.timer", "URL|FILE", "DIR"), FILES),
+    "JOB": ListedValues("job list"),
+    "NODE": ListedValues("node list"),
+    "GROUP": ListedValues("group list"),
+    "CALENDAR": ListedValues("calendar list"),
+    "CHANNEL": ListedValues("channel list"),
+    "EXECUTOR": ListedValues("executor list"),
+    **dict.fromkeys(("FILE", "FILE.timer", "URL|FILE", "DIR"), FILE_NAMES),
 }
 _ID_VALUES_BY_COMMAND: Final = {
-    "execution": Listed("execution list --limit 50 --job", 2, of_job=True),
-    "trigger": Listed("trigger list --job", 2, of_job=True),
-    "link": Listed("link list --job", 2, of_job=True),
-    "notification": Listed("notification list"),
-    "silence": Listed("silence list"),
+    "execution": ListedValues("execution list --limit 50 --job", 2, needs_job=True),
+    "trigger": ListedValues("trigger list --job", 2, needs_job=True),
+    "link": ListedValues("link list --job", 2, needs_job=True),
+    "notification": ListedValues("notification list"),
+    "silence": ListedValues("silence list"),
 }
 """The possible values of the placeholders ID and RUN, by the command that they belong to."""
 
 
-class Option(NamedTuple):
+class OptionSyntax(NamedTuple):
     names: tuple[str, ...]
     summary: str
-    takes: bool
-    values: Values
+    takes_value: bool
+    values: CompletionValues
 
 
-class Node(NamedTuple):
+class CommandSyntax(NamedTuple):
     """The syntax of one command. `path` has its words after `dkron`, `commands` the name and summary of each
     subcommand, and `arguments` the values that each positional argument accepts."""
 
     path: tuple[str, ...]
     commands: tuple[tuple[str, str], ...]
-    options: tuple[Option, ...]
-    arguments: tuple[Values, ...]
-    repeats: bool
+    options: tuple[OptionSyntax, ...]
+    arguments: tuple[CompletionValues, ...]
+    last_argument_repeats: bool
 
 
-def grammar(parser: Parser, path: tuple[str, ...] = ()) -> Iterator[Node]:
+def walk_commands(parser: CommandParser, path: tuple[str, ...] = ()) -> Iterator[CommandSyntax]:
     """Yield the syntax of this parser's command, and then that of all its subcommands, recursively."""
-    actions = (parser.described() if parser.described else parser)._actions  # argparse has no public way to read them
+    actions = (
+        parser.build_help_parser() if parser.build_help_parser else parser
+    )._actions  # argparse has no public way to read them
     subparsers = parser.commands.choices if parser.commands else {}
     choices = parser.commands._get_subactions() if parser.commands else []
     summary = {choice.dest: choice.help or "" for choice in choices}
     arguments = [action for action in actions if not action.option_strings and action.nargs != argparse.PARSER]
-    yield Node(
+    yield CommandSyntax(
         path,
         # An alias has no summary of its own, so it gets the summary of the command that it stands for.
         tuple((name, summary.get(name) or summary[_split_prog(command)[-1]]) for name, command in subparsers.items()),
         tuple(
-            Option(tuple(action.option_strings), _get_help(action), action.nargs != 0, _get_values(parser, action))
+            OptionSyntax(
+                tuple(action.option_strings), _get_help(action), action.nargs != 0, _get_values(parser, action)
+            )
             for action in actions
             if action.option_strings
         ),
@@ -81,10 +85,10 @@ def grammar(parser: Parser, path: tuple[str, ...] = ()) -> Iterator[Node]:
         any(action.nargs in ("*", "+") for action in arguments),
     )
     for name, command in subparsers.items():
-        yield from grammar(command, (*path, name))
+        yield from walk_commands(command, (*path, name))
 
 
-def _split_prog(parser: Parser) -> list[str]:
+def _split_prog(parser: CommandParser) -> list[str]:
     """Return the words of a command after `dkron`. For an alias, return those of the real command."""
     return parser.prog.split()[1:]
 
@@ -93,7 +97,7 @@ def _get_help(action: argparse.Action) -> str:
     return "" if action.help in (None, argparse.SUPPRESS) else action.help.replace("%%", "%")
 
 
-def _get_values(parser: Parser, action: argparse.Action) -> Values:
+def _get_values(parser: CommandParser, action: argparse.Action) -> CompletionValues:
     if action.choices is not None:
         return tuple(map(str, action.choices))
     name = action.metavar if isinstance(action.metavar, str) else ""
@@ -105,7 +109,7 @@ def _get_values(parser: Parser, action: argparse.Action) -> Values:
 # ---- The completion script of each shell.
 
 
-def bash(commands: Sequence[Node]) -> str:
+def render_bash(commands: Sequence[CommandSyntax]) -> str:
     lines = [
         "# bash completion of dkron",
         "_dkron_column() {  # COLUMN COMMAND...",
@@ -131,7 +135,7 @@ def bash(commands: Sequence[Node]) -> str:
     ]
     for syntax in commands:
         for option in syntax.options:
-            if option.takes:
+            if option.takes_value:
                 where = "|".join(f'"{_format_path(syntax)} {name}"' for name in option.names)
                 lines.append(f"        {where}) {_render_bash_values(option.values)}; return ;;")
     lines += ["    esac", '    if [[ $cur == -* ]]; then case "$at" in']
@@ -144,19 +148,19 @@ def bash(commands: Sequence[Node]) -> str:
         if syntax.commands:
             lines.append(f'        "{path} 0") {_render_bash_values(tuple(name for name, _ in syntax.commands))} ;;')
         for number, values in enumerate(syntax.arguments):
-            last = syntax.repeats and number == len(syntax.arguments) - 1
+            last = syntax.last_argument_repeats and number == len(syntax.arguments) - 1
             lines.append(f'        "{path} "{"*" if last else number}) {_render_bash_values(values)} ;;')
     paths = " ".join(_format_path(syntax) for syntax in commands if syntax.path)
     lines += ["    esac", "}", f'_dkron_paths="{paths}"', "complete -F _dkron dkron"]
     return "\n".join(lines) + "\n"
 
 
-def zsh(commands: Sequence[Node]) -> str:
+def render_zsh(commands: Sequence[CommandSyntax]) -> str:
     """Return the bash script with a prelude: zsh can load bash completions."""
-    return "autoload -Uz +X bashcompinit && bashcompinit\n" + bash(commands)
+    return "autoload -Uz +X bashcompinit && bashcompinit\n" + render_bash(commands)
 
 
-def fish(commands: Sequence[Node]) -> str:
+def render_fish(commands: Sequence[CommandSyntax]) -> str:
     lines = [
         "# fish completion of dkron",
         "function __dkron_column  # COLUMN COMMAND...",
@@ -193,46 +197,48 @@ def fish(commands: Sequence[Node]) -> str:
             condition = _quote_for_fish(f"__dkron_at 0 {path}".rstrip())
             lines.append(f"complete -c dkron -n {condition} -a {_quote_for_fish(name)} -d {_quote_for_fish(summary)}")
         for number, values in enumerate(syntax.arguments):
-            last = syntax.repeats and number == len(syntax.arguments) - 1
+            last = syntax.last_argument_repeats and number == len(syntax.arguments) - 1
             condition = in_command if last else f" -n {_quote_for_fish(f'__dkron_at {number} {path}')}"
             if values is not None:
                 lines.append(f"complete -c dkron{condition} {_render_fish_values(values, len(syntax.path))}")
         for option in syntax.options:
             names = " ".join(f"-l {name[2:]}" if name.startswith("--") else f"-s {name[1:]}" for name in option.names)
             words = _render_fish_values(option.values, len(syntax.path))
-            values = f" {'-r' if option.values == FILES else '-x'} {words}".rstrip() if option.takes else ""
+            values = f" {'-r' if option.values == FILE_NAMES else '-x'} {words}".rstrip() if option.takes_value else ""
             lines.append(f"complete -c dkron{in_command} {names}{values} -d {_quote_for_fish(option.summary)}")
     return "\n".join(lines) + "\n"
 
 
-def _format_path(syntax: Node) -> str:
+def _format_path(syntax: CommandSyntax) -> str:
     return "".join(f"/{name}" for name in syntax.path)
 
 
-def _list_options_with_values(commands: Iterable[Node]) -> list[str]:
-    return sorted({name for syntax in commands for option in syntax.options if option.takes for name in option.names})
+def _list_options_with_values(commands: Iterable[CommandSyntax]) -> list[str]:
+    return sorted(
+        {name for syntax in commands for option in syntax.options if option.takes_value for name in option.names}
+    )
 
 
-def _render_bash_values(values: Values) -> str:
+def _render_bash_values(values: CompletionValues) -> str:
     """Return the bash statement that offers these values as completions."""
     if values is None:
         return "COMPREPLY=()"
-    if values == FILES:
+    if values == FILE_NAMES:
         return 'COMPREPLY=($(compgen -f -- "$cur"))'
-    if isinstance(values, Listed):
-        job = ' "${given[0]}"' if values.of_job else ""
+    if isinstance(values, ListedValues):
+        job = ' "${given[0]}"' if values.needs_job else ""
         return f'COMPREPLY=($(compgen -W "$(_dkron_column {values.column} {values.command}{job})" -- "$cur"))'
     return f'COMPREPLY=($(compgen -W "{" ".join(values)}" -- "$cur"))'
 
 
-def _render_fish_values(values: Values, depth: int) -> str:
+def _render_fish_values(values: CompletionValues, depth: int) -> str:
     """Return the arguments of fish's `complete` that offer these values, for a command of `depth` words."""
     if values is None:
         return ""
-    if values == FILES:
+    if values == FILE_NAMES:
         return "-F"
-    if isinstance(values, Listed):
-        job = f" (__dkron_words)[{depth + 1}]" if values.of_job else ""
+    if isinstance(values, ListedValues):
+        job = f" (__dkron_words)[{depth + 1}]" if values.needs_job else ""
         return f"-a {_quote_for_fish(f'(__dkron_column {values.column} {values.command}{job})')}"
     return f"-a {_quote_for_fish(' '.join(values))}"
 

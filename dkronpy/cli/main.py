@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import OutputError, plain
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import StdoutError, sanitize
 from dkronpy.cli.base.streams import discard_output, prepare_streams
-from dkronpy.cli.commands import build_parser, words
+from dkronpy.cli.commands import build_parser, find_positional_words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 
 
@@ -17,33 +17,37 @@ def main(argv: Sequence[str] | None = None) -> int:
     prepare_streams()
     try:
         command_line = sys.argv[1:] if argv is None else argv
-        arguments = build_parser(*words(command_line)).parse_args(command_line)
-        with Context.of(arguments) as context:
+        arguments = build_parser(*find_positional_words(command_line)).parse_args(command_line)
+        with CommandContext.from_arguments(arguments) as context:
             try:
-                code: int = arguments.run(context, arguments) or Exit.OK
+                code: int = arguments.run(context, arguments) or ExitCode.OK
                 context.output.flush()
                 context.warn_if_stale()
             except (CommandError, ClientError) as error:
                 context.output.flush()
                 code = _report_error(error)
             except UnicodeEncodeError as error:
-                code = _print_error(_explain_encoding_error(error), (), Exit.FAILED)
+                code = _print_error(_explain_encoding_error(error), (), ExitCode.FAILED)
             except ValueError as error:
                 from dkronpy.core.schedule import ScheduleError  # slow to load
 
                 if not isinstance(error, ScheduleError):
                     raise
                 context.output.flush()
-                code = _print_error(str(error), (), Exit.FAILED)
+                code = _print_error(str(error), (), ExitCode.FAILED)
     except KeyboardInterrupt:
-        code = Exit.INTERRUPTED
-    except OutputError as error:
+        code = ExitCode.INTERRUPTED
+    except StdoutError as error:
         discard_output()
-        code = Exit.PIPE if isinstance(error.__cause__, BrokenPipeError) else _print_error(str(error), (), Exit.FAILED)
+        code = (
+            ExitCode.PIPE
+            if isinstance(error.__cause__, BrokenPipeError)
+            else _print_error(str(error), (), ExitCode.FAILED)
+        )
     return code
 
 
-def _report_error(error: CommandError | ClientError) -> Exit:
+def _report_error(error: CommandError | ClientError) -> ExitCode:
     """Print an error, with a line for each invalid field. Returns its exit code."""
     hints: list[str] = getattr(error, "__notes__", [])
     match error:
@@ -58,13 +62,15 @@ def _report_error(error: CommandError | ClientError) -> Exit:
             ]
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")
-            code = Exit.NOT_FOUND if isinstance(error, NotFound) else Exit.FAILED
-            return _print_error(message, notes + hints, Exit.UNREACHABLE if isinstance(error, Unavailable) else code)
+            code = ExitCode.NOT_FOUND if isinstance(error, NotFound) else ExitCode.FAILED
+            return _print_error(
+                message, notes + hints, ExitCode.UNREACHABLE if isinstance(error, Unavailable) else code
+            )
         case Untrusted():
-            return _print_error(str(error), (), Exit.UNREACHABLE)
+            return _print_error(str(error), (), ExitCode.UNREACHABLE)
         case _:
             note = "Is the server running? Set its address with --api or DKRON_API_URL."
-            return _print_error(str(error), [note, *hints], Exit.UNREACHABLE)
+            return _print_error(str(error), [note, *hints], ExitCode.UNREACHABLE)
 
 
 def _explain_encoding_error(error: UnicodeEncodeError) -> str:
@@ -76,6 +82,6 @@ def _explain_encoding_error(error: UnicodeEncodeError) -> str:
     )
 
 
-def _print_error(message: str, notes: Sequence[str], code: Exit) -> Exit:
-    sys.stderr.write(f"dkron: {plain(message)}\n" + "".join(f"  {plain(note)}\n" for note in notes))
+def _print_error(message: str, notes: Sequence[str], code: ExitCode) -> ExitCode:
+    sys.stderr.write(f"dkron: {sanitize(message)}\n" + "".join(f"  {sanitize(note)}\n" for note in notes))
     return code

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Any
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 _BANNER = """\
@@ -27,7 +27,7 @@ def add_commands(commands: Subcommands) -> None:
     shell.add_argument("-c", dest="code", metavar="CODE", help="run this code and exit")
 
 
-def open_shell(context: Context, arguments: Namespace) -> None:
+def open_shell(context: CommandContext, arguments: Namespace) -> None:
     namespace = _build_namespace(context)
     if arguments.code is not None:
         exec(compile(arguments.code, "<command line>", "exec"), namespace)  # like `python -c`
@@ -43,7 +43,7 @@ def open_shell(context: Context, arguments: Namespace) -> None:
     code.interact(banner, local=namespace, exitmsg="")
 
 
-def _build_namespace(context: Context) -> dict[str, Any]:
+def _build_namespace(context: CommandContext) -> dict[str, Any]:
     import dkronpy.client
     from dkronpy.client import Execution, Job
 

@@ -5,39 +5,44 @@ from __future__ import annotations
 from argparse import Namespace
 
 from dkronpy import __version__
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 KEY_BYTES = 16
-PROTOCOL = 5
-OLDEST_PROTOCOL = 2
+GOSSIP_PROTOCOL_VERSION = 5
+OLDEST_GOSSIP_PROTOCOL_VERSION = 2
 
 
 def add_commands(commands: Subcommands) -> None:
     add_command(
         commands,
         "keygen",
-        keygen,
+        generate_key,
         "generate a key for --encrypt",
-        more="Give every node of the cluster the same key. It encrypts gossip and authenticates nodes.",
+        details="Give every node of the cluster the same key. It encrypts gossip and authenticates nodes.",
         examples=["DKRON_ENCRYPT=$(dkron keygen) dkron agent --server --bind-addr 0.0.0.0"],
     )
-    add_command(commands, "version", version, "print the version and the supported gossip protocols")
+    add_command(commands, "version", show_version, "print the version and the supported gossip protocols")
 
 
-def keygen(context: Context, _arguments: Namespace) -> None:
+def generate_key(context: CommandContext, _arguments: Namespace) -> None:
     """Print a random key in base64. The option --format has no effect."""
     import base64
     import secrets
 
-    context.output.line(base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode())
+    context.output.print_line(base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode())
 
 
-def version(context: Context, _arguments: Namespace) -> None:
-    versions = {"name": "dkronpy", "version": __version__, "protocol": PROTOCOL, "oldest_protocol": OLDEST_PROTOCOL}
-    context.output.done(versions, version_text())
+def show_version(context: CommandContext, _arguments: Namespace) -> None:
+    versions = {
+        "name": "dkronpy",
+        "version": __version__,
+        "protocol": GOSSIP_PROTOCOL_VERSION,
+        "oldest_protocol": OLDEST_GOSSIP_PROTOCOL_VERSION,
+    }
+    context.output.print_result(versions, format_version())
 
 
-def version_text() -> str:
+def format_version() -> str:
     """Return the version in the words of Dkron, the scheduler that dkronpy is compatible with."""
-    return f"Dkron {__version__}\nAgent Protocol: {PROTOCOL} (Understands back to: {OLDEST_PROTOCOL})"
+    return f"Dkron {__version__}\nAgent Protocol: {GOSSIP_PROTOCOL_VERSION} (Understands back to: {OLDEST_GOSSIP_PROTOCOL_VERSION})"

@@ -11,7 +11,7 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
 from dkronpy.client.tls import context
 from dkronpy.client.transport import EventParser, check, checked_url, decode_response, headers_for, unreachable
-from dkronpy.util.tls.outgoing import renewed_context
+from dkronpy.util.tls.outgoing import reloading_context
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -104,7 +104,7 @@ class AsyncTransport:
     def _get_session(self) -> ClientSession:
         if self._session is None:
             timeouts = ClientTimeout(total=None, sock_connect=self._timeout, sock_read=self._timeout)
-            connector = None if self._tls is None else TCPConnector(ssl=context(self.url, self._tls, renewed_context))
+            connector = None if self._tls is None else TCPConnector(ssl=context(self.url, self._tls, reloading_context))
             self._session = ClientSession(headers=self._headers, timeout=timeouts, connector=connector)
         return self._session
 

@@ -8,7 +8,7 @@ import ssl
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.client.values import Unreachable, Untrusted
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,7 +33,7 @@ def failure(url: str, files: Certificates, error: Exception) -> Unreachable | No
     # aiohttp wraps the original error.
     cause = getattr(error, "certificate_error", None) or getattr(error, "os_error", None) or error
     match cause:
-        case UnusableFile():
+        case UnusableTlsFileError():
             return Untrusted(str(cause))
         case ssl.SSLCertVerificationError():
             return Untrusted(f"cannot trust {url}: {_explain_verification_error(cause)}")

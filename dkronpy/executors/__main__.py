@@ -15,31 +15,31 @@ from typing import cast
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
-from dkronpy.core.values.environment import filled
-from dkronpy.core.values.times import epoch_text
+from dkronpy.core.values.environment import fill_placeholders
+from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.found import AnyExecutor, find, read
 from dkronpy.plugins.found import BrokenError
 
-NOT_FOUND = 127
+NOT_FOUND_EXIT_CODE = 127
 """The exit code if the node lacks the executor, as a shell returns for a missing command."""
-ENDED = 128 + signal.SIGTERM
+STOPPED_EXIT_CODE = 128 + signal.SIGTERM
 
 
 def main() -> int:
-    dispatch = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Order)
+    dispatch = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Dispatch)
     os.chdir("/")
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     try:
         return asyncio.run(_run(_create_executor(dispatch)))
     except (Failed, BrokenError) as error:
         sys.stdout.write(f"dkron: {error}\n")
-        return error.exit_code if isinstance(error, Failed) else NOT_FOUND
+        return error.exit_code if isinstance(error, Failed) else NOT_FOUND_EXIT_CODE
 
 
-def _create_executor(dispatch: Order) -> AnyExecutor:
+def _create_executor(dispatch: Dispatch) -> AnyExecutor:
     """Create the executor for a dispatch, with the secrets filled into its options. Raises BrokenError and Failed."""
     executor = find(dispatch.executor)
     options, problems = read(dispatch.executor, executor, dispatch.config)
@@ -52,9 +52,9 @@ def _create_executor(dispatch: Order) -> AnyExecutor:
             options = msgspec.structs.replace(options, **values)
         except ValueError as error:
             raise Failed(str(error)) from error
-    overrides = {name: filled(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
+    overrides = {name: fill_placeholders(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
     job_env = cast("dict[str, str]", getattr(options, "env", {}))
-    env = {**dispatch.env, "START_TIME": epoch_text(time.time_ns()), **job_env, **overrides}
+    env = {**dispatch.env, "START_TIME": format_epoch_seconds(time.time_ns()), **job_env, **overrides}
     run_id = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
     return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides))
 
@@ -63,7 +63,7 @@ def _fill_in_secrets(value: object, secrets: Mapping[str, str]) -> object:
     """Return an option's value with each reference to a secret replaced by the secret."""
     match value:
         case str():
-            return filled(value, secrets)
+            return fill_placeholders(value, secrets)
         case tuple():
             return tuple(_fill_in_secrets(item, secrets) for item in cast("tuple[object, ...]", value))
         case dict():
@@ -91,7 +91,7 @@ async def _run(executor: AnyExecutor) -> int:
     try:
         return await task or 0
     except asyncio.CancelledError:
-        return ENDED
+        return STOPPED_EXIT_CODE
 
 
 if __name__ == "__main__":

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import msgspec
 
 from dkronpy.core.options import executors
-from dkronpy.core.options.container_commands import with_script
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.container_commands import keep_shell_command_whole
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors.contract import Executor, ExecutorOptions
 from dkronpy.plugins.found import EXECUTORS, BrokenError, load, load_class, offered, package, report
 from dkronpy.plugins.options import describe, read_options
@@ -19,7 +19,7 @@ from dkronpy.plugins.options import describe, read_options
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
-_OWN: Final[dict[str, str]] = {
+_BUILT_IN_CLASSES: Final[dict[str, str]] = {
     "docker": "dkronpy.executors.docker.executor:Docker",
     "ecs": "dkronpy.executors.ecs.executor:Ecs",
     "gcppubsub": "dkronpy.executors.gcppubsub:GcpPubSub",
@@ -40,8 +40,8 @@ AnyExecutor = Executor[Any]
 
 def find(name: str) -> type[AnyExecutor]:
     """Return the executor of this name. Raises BrokenError."""
-    if name in _OWN:
-        return load_class(name, _OWN[name], Executor)
+    if name in _BUILT_IN_CLASSES:
+        return load_class(name, _BUILT_IN_CLASSES[name], Executor)
     entries = offered(EXECUTORS)
     if name not in entries:
         raise BrokenError(f"this node has no executor {name}: install its package there")
@@ -51,7 +51,7 @@ def find(name: str) -> type[AnyExecutor]:
 class Installed(NamedTuple):
     """An executor of this installation. `missing` says what the node lacks to run it now; "" if nothing."""
 
-    description: Description
+    description: PluginDescription
     missing: str
 
 
@@ -66,13 +66,16 @@ def installed() -> dict[str, Installed]:
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a package
             report(f"executor {name} can't be used: {error}")
         else:
-            executors.learn(description, partial(_validate_options, name, executor))
+            executors.register_installed(description, partial(_validate_options, name, executor))
             usable[name] = Installed(description, _find_missing_requirement(executor))
     return usable
 
 
-def _validate_description(description: Description) -> None:
-    if not _NAME_PATTERN.fullmatch(description.name) or description.name in (*executors.BUILT_IN, executors.EXTERNAL):
+def _validate_description(description: PluginDescription) -> None:
+    if not _NAME_PATTERN.fullmatch(description.name) or description.name in (
+        *executors.BUILT_IN_EXECUTORS,
+        executors.EXTERNAL_EXECUTOR,
+    ):
         raise BrokenError("its name must have letters, digits, dots, _ and - only, and must not be dkronpy's own")
     if (size := len(msgspec.json.encode(description))) > _MAX_DESCRIPTION_BYTES:
         raise BrokenError(
@@ -80,10 +83,10 @@ def _validate_description(description: Description) -> None:
         )
 
 
-def documented() -> list[Description]:
+def documented() -> list[PluginDescription]:
     """Describe the executors that come with dkronpy, by name."""
     installed()
-    return [executors.known()[name] for name in sorted({*executors.BUILT_IN, *_OWN})]
+    return [executors.known_executors()[name] for name in sorted({*executors.BUILT_IN_EXECUTORS, *_BUILT_IN_CLASSES})]
 
 
 def _find_missing_requirement(executor: type[AnyExecutor]) -> str:
@@ -97,7 +100,7 @@ def read(
     name: str, executor: type[AnyExecutor], config: Mapping[str, str]
 ) -> tuple[ExecutorOptions | None, executors.Problems]:
     """Parse a job's options. Return (the options, []), or (None, a list of (field, message that names the fix))."""
-    return read_options(name, executor, "executor_config", with_script(name, config))
+    return read_options(name, executor, "executor_config", keep_shell_command_whole(name, config))
 
 
 def _validate_options(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> executors.Problems:
@@ -107,4 +110,4 @@ def _validate_options(name: str, executor: type[AnyExecutor], config: Mapping[st
 def _find_entry_points() -> Mapping[str, EntryPoint]:
     from importlib.metadata import EntryPoint
 
-    return offered(EXECUTORS, [EntryPoint(name, value, EXECUTORS) for name, value in _OWN.items()])
+    return offered(EXECUTORS, [EntryPoint(name, value, EXECUTORS) for name, value in _BUILT_IN_CLASSES.items()])

@@ -13,13 +13,13 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.plugins.options import Duration, Secret
-from dkronpy.runner.http_progress import unconnected
+from dkronpy.runner.http_progress import describe_connect_error
 from dkronpy.util.backoff import Backoff
-from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _TOKEN_TIMEOUT_SECONDS: Final = 10
 
 
-class Credentials:
+class GoogleTokenSource:
     """Gets a token from Google, and fails at once on a refusal. The library's own class would retry for a minute."""
 
     def __init__(self, key: str, session: aiohttp.ClientSession) -> None:
@@ -56,7 +56,7 @@ class Credentials:
                 fix = "set GOOGLE_APPLICATION_CREDENTIALS for its agent, or write the option credentials"
                 raise Failed(f"this node has no credentials for Google Cloud: {fix}") from None
             if isinstance(error, aiohttp.ClientResponseError):
-                raise Failed(f"Google refused the credentials: {said(error)}") from None
+                raise Failed(f"Google refused the credentials: {describe_error_response(error)}") from None
             raise Failed(
                 f"Google gave no token: {str(error) or f'no answer within {_TOKEN_TIMEOUT_SECONDS} s'}"
             ) from None
@@ -80,7 +80,7 @@ class _GoogleErrorResponse(msgspec.Struct):
     error_description: str = ""
 
 
-def said(error: aiohttp.ClientResponseError) -> str:
+def describe_error_response(error: aiohttp.ClientResponseError) -> str:
     """Return the status and the message of an error response from Google."""
     reason, _, body = error.message.partition(": ")
     try:
@@ -113,7 +113,7 @@ class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         if not self.data and not self.attributes:
             raise ValueError("data: is empty, and so is attributes: write one of them")
-        if not secrets_in(self.data):
+        if not find_secret_names(self.data):
             _decode_data(self.data)
 
 
@@ -129,8 +129,12 @@ class GcpPubSub(Request[PubSubOptions]):
         topic = PublisherClient.topic_path(quote(options.project, safe=":"), quote(options.topic, safe=""))
         direct = bool(os.environ.get("PUBSUB_EMULATOR_HOST"))
         connector = aiohttp.TCPConnector(ssl=https_context())
-        async with aiohttp.ClientSession(connector=connector, middlewares=() if direct else (by_proxy,)) as session:
-            client = PublisherClient(session=session, token=cast("Any", Credentials(options.credentials, session)))
+        async with aiohttp.ClientSession(
+            connector=connector, middlewares=() if direct else (proxy_middleware,)
+        ) as session:
+            client = PublisherClient(
+                session=session, token=cast("Any", GoogleTokenSource(options.credentials, session))
+            )
             backoff = Backoff(0.1, _MAX_RETRY_DELAY_SECONDS)
             while not await self._try_publish(client, topic, message):  # noqa: ASYNC110
                 await asyncio.sleep(backoff.next_delay())
@@ -143,14 +147,14 @@ class GcpPubSub(Request[PubSubOptions]):
             response = await client.publish(topic, [message], timeout=0)
             print(*response["messageIds"])
         except aiohttp.ClientResponseError as error:
-            self.known = said(error)
+            self.known = describe_error_response(error)
             if error.status in _BUSY_STATUSES:
                 return False
             if 400 <= error.status < 500:
                 raise Failed(f"Pub/Sub refused the message: {self.known}") from None
             raise Failed(f"Pub/Sub failed: {self.known}; {_UNCONFIRMED_TEXT}") from None
         except aiohttp.ClientConnectorError as error:
-            self.known = unconnected(error) or str(error)
+            self.known = describe_connect_error(error) or str(error)
             return False
         except aiohttp.ClientError as error:
             raise Failed(

@@ -13,7 +13,7 @@ from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.plugins.options import Secret
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.tls.outgoing import reason
+from dkronpy.util.tls.outgoing import explain_connection_error
 
 if TYPE_CHECKING:
     from aiokafka import AIOKafkaProducer
@@ -95,7 +95,7 @@ class Kafka(Publisher[KafkaOptions]):
             raise Failed(f"Kafka failed ({_error_text(error)}): {self.known}") from None
         except asyncio.CancelledError:
             if logged_errors.last is not None:
-                self.known += f" ({reason(logged_errors.last)})"
+                self.known += f" ({explain_connection_error(logged_errors.last)})"
             raise
         print(f"sent to topic {sent.topic}: partition {sent.partition}, offset {sent.offset}")
 
@@ -132,7 +132,7 @@ class Kafka(Publisher[KafkaOptions]):
             problem = logged_errors.last or error
             # The first broker answered, but the addresses that it advertises can't be reached.
             if advertised := ", ".join(join_host_port(node.host, node.port) for node in nodes):
-                problem = ConnectionError(f"it answers, but leads to {advertised}: {reason(problem)}")
+                problem = ConnectionError(f"it answers, but leads to {advertised}: {explain_connection_error(problem)}")
             raise problem from None
         return producer
 

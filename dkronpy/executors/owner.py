@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import NamedTuple
 
-from dkronpy.runner.system.process import MARK, find_main_process
+from dkronpy.runner.system.process import MARK_VARIABLE, find_main_process
 
 
 class Owner(NamedTuple):
@@ -20,7 +20,7 @@ class Owner(NamedTuple):
 
 def this_run() -> Owner:
     """Return the run of this process."""
-    mark = os.environ.get(MARK, "")
+    mark = os.environ.get(MARK_VARIABLE, "")
     return Owner(mark.rpartition("-")[0], mark)
 
 

@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Failed, O
 from dkronpy.plugins.options import Duration
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context, reason
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, client_context, explain_connection_error
 
 log = logging.getLogger(__name__)
 
@@ -90,7 +90,7 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
         """Return the TLS context for brokers. Raises Failed if a file can't be used."""
         try:
             context = client_context("the broker", self.tls_files)
-        except UnusableFile as error:
+        except UnusableTlsFileError as error:
             raise Failed(str(error)) from None
         if self.any_certificate:
             context.check_hostname = False
@@ -101,7 +101,7 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
 def check_addresses(option: str, addresses: Iterable[str], schemes: Container[str], example: str) -> None:
     """Raise ValueError unless each address has a host and one of these schemes. The scheme "" allows HOST:PORT."""
     for address in addresses:
-        if secrets_in(address):
+        if find_secret_names(address):
             continue
         try:
             parts = urlsplit(address if "://" in address else f"//{address}")
@@ -134,7 +134,7 @@ class Publisher(Request[P]):
         try:
             await super().run()
         except ConnectionError as error:
-            raise Failed(f"the connection broke ({reason(error)}): {self.known}") from None
+            raise Failed(f"the connection broke ({explain_connection_error(error)}): {self.known}") from None
         finally:
             await self._close()
 
@@ -156,7 +156,7 @@ class Publisher(Request[P]):
             except TimeoutError:
                 problems.append(f"{endpoint} (no answer within {self.patience} s)")
             except OSError as error:
-                problems.append(f"{endpoint} ({reason(error)})")
+                problems.append(f"{endpoint} ({explain_connection_error(error)})")
             else:
                 log.info("connected to %s", endpoint)
                 return connection

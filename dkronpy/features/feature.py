@@ -8,12 +8,12 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, TypeVar
 
-from dkronpy.api.app import Resource
-from dkronpy.api.base.context import Context, Hooks
+from dkronpy.api.base.context import ApiContext, ApiHooks
+from dkronpy.api.base.routing import Resource
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.leader.resources import Holder, Term, TermTask
+from dkronpy.cluster.leader.resources import FireSuspension, TermContext, TermTask
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults, HealthCheck, HealthChecks
@@ -33,27 +33,27 @@ class Feature:
 
     kinds: ClassVar[Sequence[AnyKind]] = ()
     write_hooks: ClassVar[Sequence[WriteHooks]] = ()
-    api_hooks: Sequence[Hooks] = ()
-    term_tasks: Sequence[Callable[[Term], TermTask]] = ()
+    api_hooks: Sequence[ApiHooks] = ()
+    term_tasks: Sequence[Callable[[TermContext], TermTask]] = ()
     """Factories of the tasks that run while this server is the leader."""
-    holder: Holder | None = None
+    holder: FireSuspension | None = None
     """Stops the leader from starting scheduled runs while another cluster is in charge. Only one feature may set it."""
     checks: Sequence[HealthCheck] = ()
     tasks: Sequence[Callable[[], Coroutine[Any, Any, object]]] = ()
     """Background tasks that run on every server until they are cancelled."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: FeatureHost) -> None:
         self._host = host
-        self.lanes: dict[str, Handler] = {}
+        self.rpc_handlers: dict[str, Handler] = {}
         """The handlers for the RPC port, by path."""
 
-    def routes(self, context: Context) -> Iterable[Resource]:
+    def routes(self, context: ApiContext) -> Iterable[Resource]:
         return ()
 
-    async def ready(self) -> None:
+    async def wait_until_ready(self) -> None:
         """Wait until the server may serve requests. The store's records are loaded by then. Raises StartError."""
 
-    def hindrance(self) -> str | None:
+    def leadership_blocker(self) -> str | None:
         """Return why this server must not become the leader, or None."""
         return None
 
@@ -61,11 +61,11 @@ class Feature:
         """Return warnings for the server's health, in words that anybody may read."""
         return ()
 
-    def missing(self) -> Sequence[str]:
+    def missing_requirements(self) -> Sequence[str]:
         """Return a message for each thing that jobs need and this server lacks."""
         return ()
 
-    def hear(self, event: str, payload: bytes) -> None:
+    def handle_gossip_event(self, event: str, payload: bytes) -> None:
         """Handle a gossip event."""
 
     def reload(self) -> None:
@@ -78,11 +78,11 @@ class Feature:
         """Release what the feature holds, after its tasks have ended."""
 
 
-Wanted = TypeVar("Wanted", bound=Feature)
+FeatureT = TypeVar("FeatureT", bound=Feature)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Host:
+class FeatureHost:
     """The parts and the current state of the server that its features may use."""
 
     settings: Callable[[], Settings]
@@ -97,7 +97,7 @@ class Host:
     local_now: Callable[[], TimeNs]
 
     dialer: Dialer
-    rpc_keys: Keys
+    rpc_keys: KeyProvider
     broadcast: Callable[[str, bytes], None]
     """Sends a gossip event."""
     members: Callable[[], Sequence[Member]]
@@ -107,8 +107,8 @@ class Host:
     """Returns the nodes that may get runs from this server, with their limits."""
 
     leader: Callable[[], str | None]
-    leading: Callable[[], bool]
-    held: Callable[[], bool]
+    is_leader: Callable[[], bool]
+    is_scheduling_held: Callable[[], bool]
     """Returns whether a feature's `holder` has stopped scheduling."""
     resign: Callable[[], None]
     """Gives up the lead, if this server has it."""
@@ -119,10 +119,10 @@ class Host:
     """All health checks by name. The mapping is complete once all features are built."""
     faults: Callable[[], Faults]
     """Returns only the faults that make this node unhealthy."""
-    report: Callable[[], Faults]
-    offsets: Callable[[], Mapping[str, float]]
+    all_faults: Callable[[], Faults]
+    clock_offsets: Callable[[], Mapping[str, float]]
     """Returns the seconds by which each node's clock is ahead. Only the leader knows them."""
-    failing_members: Callable[[], Mapping[str, str]]
+    failing_store_members: Callable[[], Mapping[str, str]]
     """Returns a message for each member of the store that does not work."""
 
     features: list[Feature] = field(default_factory=list)
@@ -133,7 +133,7 @@ class Host:
             self.features.append(feature(self))
         return self.features
 
-    def feature(self, feature_class: type[Wanted]) -> Wanted:
+    def get_feature(self, feature_class: type[FeatureT]) -> FeatureT:
         """Return a feature that was built earlier."""
         for feature in self.features:
             if isinstance(feature, feature_class):

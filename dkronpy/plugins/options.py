@@ -18,7 +18,7 @@ from typing import Annotated, Any, Final, Literal, TypeAlias, TypeVar, cast, get
 
 import msgspec
 
-from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.values.units import SECOND, format_duration, format_size
 
 Duration: TypeAlias = Annotated[float, OptionType.DURATION]
@@ -53,7 +53,7 @@ _OPTION_TYPES: Final[Mapping[object, OptionType]] = {
 }
 
 
-def described(options: type[Options]) -> tuple[Option, ...]:
+def described(options: type[Options]) -> tuple[PluginOption, ...]:
     """Describe the options of a class, with inherited options last. Raises TypeError for a field of an unsupported
     type."""
     hints = get_type_hints(options, include_extras=True)
@@ -67,7 +67,7 @@ def described(options: type[Options]) -> tuple[Option, ...]:
     return tuple(_describe_field(field, hints[field.name]) for field in fields)
 
 
-def _describe_field(field: msgspec.structs.FieldInfo, hint: Any) -> Option:
+def _describe_field(field: msgspec.structs.FieldInfo, hint: Any) -> PluginOption:
     base_type, *metadata = get_args(hint) if get_origin(hint) is Annotated else (hint,)
     choices = cast("tuple[str, ...]", get_args(base_type)) if get_origin(base_type) is Literal else ()
     declared = next((item for item in metadata if isinstance(item, OptionType)), None)
@@ -76,7 +76,7 @@ def _describe_field(field: msgspec.structs.FieldInfo, hint: Any) -> Option:
         raise TypeError(f"option {field.name} can't have the type {base_type}: see dkronpy.plugins.options")
     description = next((item for item in metadata if isinstance(item, str) and not isinstance(item, OptionType)), "")
     default = "" if field.required else _format_default(field, type)
-    return Option(field.encode_name, type, description, field.required, default, choices)
+    return PluginOption(field.encode_name, type, description, field.required, default, choices)
 
 
 def _format_default(field: msgspec.structs.FieldInfo, type: OptionType) -> str:
@@ -97,9 +97,9 @@ def _format_default(field: msgspec.structs.FieldInfo, type: OptionType) -> str:
 
 
 @functools.cache  # each check of a job asks for it
-def describe(name: str, plugin: type[Any], package: str = "") -> Description:
+def describe(name: str, plugin: type[Any], package: str = "") -> PluginDescription:
     """Describe a plug-in by its docstring and its options. Raises TypeError if these can't be described."""
-    return Description(name, inspect.getdoc(plugin) or "", described(plugin.Options), package)
+    return PluginDescription(name, inspect.getdoc(plugin) or "", described(plugin.Options), package)
 
 
 def read_options(
@@ -108,7 +108,7 @@ def read_options(
     """Parse a plug-in's options from `config`, ignoring unknown keys. Return (the options, []), or (None, the
     problems). A problem is (a field below `path`, a message that names the fix). Secrets are masked in the messages."""
     description = describe(name, plugin)
-    values, problems = description.read(path, config)
+    values, problems = description.parse_options(path, config)
     options = None
     if not problems:
         options, problems = _instantiate(plugin.Options, values, path)

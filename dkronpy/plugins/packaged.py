@@ -9,7 +9,7 @@ from importlib.metadata import EntryPoint
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.options import processors
-from dkronpy.core.options.processors import READERS, Packaged, Problems
+from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PluginRegistry, Problems
 from dkronpy.plugins.contract import Notifier, Plugin, Processor
 from dkronpy.plugins.found import BrokenError, load, offered, package, report
 from dkronpy.plugins.options import Options, describe, read_options
@@ -21,7 +21,7 @@ class PluginKind(NamedTuple):
     """A kind of plug-in."""
 
     base: type[AnyPlugin]
-    known: Packaged
+    known: PluginRegistry
     """The registry against which jobs or alert channels are validated."""
     path: str
     """The field of a job or alert channel that holds the options. `{}` stands for the plug-in's name."""
@@ -33,7 +33,7 @@ Kind = PluginKind  # its name in 0.2.0
 
 KINDS: Final = {
     "notifier": PluginKind(Notifier, processors.NOTIFIERS, "notifier_config"),
-    "processor": PluginKind(Processor, processors.PROCESSORS, "processors.{}", READERS.keys()),
+    "processor": PluginKind(Processor, processors.PROCESSORS, "processors.{}", BUILT_IN_PROCESSORS.keys()),
 }
 
 
@@ -45,7 +45,7 @@ def learn() -> None:
                 if name in reserved_names:
                     raise BrokenError("dkronpy has its own")
                 plugin = load(entry, base)
-                registry.learn(describe(name, plugin, package(entry)), partial(_validate, kind, name, plugin))
+                registry.register(describe(name, plugin, package(entry)), partial(_validate, kind, name, plugin))
             except Exception as error:  # noqa: BLE001 -- whatever is wrong with a package
                 report(f"{kind} {name} can't be used: {error}")
 

@@ -10,17 +10,17 @@ import msgspec
 
 from dkronpy.plugins.contract import Answer, Failed, Task
 from dkronpy.runner.child import run_child
-from dkronpy.runner.shell import inherited
+from dkronpy.runner.shell import strip_own_settings
 
 
 async def work(task: Task, output: BinaryIO | None = None) -> str:
     """Run the task, and return the text that the plug-in returns. The plug-in's prints go to this process's standard
     error. Raises Failed with the plug-in's own message, which may contain secrets."""
     files: list[int] = [] if output is None else [output.fileno()]
-    request, env = msgspec.msgpack.encode(task), inherited(os.environ)
+    request, env = msgspec.msgpack.encode(task), strip_own_settings(os.environ)
     try:
         async with asyncio.timeout(task.timeout):
-            process = await run_child("dkronpy.plugins", task.kind, task.name, given=request, pass_fds=files, env=env)
+            process = await run_child("dkronpy.plugins", task.kind, task.name, stdin=request, pass_fds=files, env=env)
     except TimeoutError:
         raise Failed(f"it took more than {task.timeout:g} s") from None
     if not process.stdout:

@@ -18,14 +18,14 @@ import sys
 from pathlib import Path
 from typing import Final, TextIO
 
-from dkronpy.runner.deaths import describe_exception, describe_exit, record_cause, runner_died
+from dkronpy.runner.crash_report import describe_exception, describe_exit, describe_runner_death, record_cause
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
-from dkronpy.runner.shell import inherited, prove_start
+from dkronpy.runner.shell import run_self_test, strip_own_settings
 from dkronpy.runner.spool import Spool
-from dkronpy.runner.system import rights
-from dkronpy.runner.takeover import keep_spare, one_at_a_time, take_over
-from dkronpy.util.loops import Separated
+from dkronpy.runner.system import capabilities
+from dkronpy.runner.takeover import hold_startup_lock, prepare_spare_slot, take_over
+from dkronpy.util.loops import IsolatedThreadsMixin
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ _READY_MARKER: Final = "serves"
 _MAX_LOG_BYTES: Final = 1 << 20  # A longer log is emptied at the start.
 
 
-class _RunnerLoop(Separated, asyncio.SelectorEventLoop):
+class _RunnerLoop(IsolatedThreadsMixin, asyncio.SelectorEventLoop):
     """An event loop with separate threads for each blocking function, so that a hanging call delays no other work."""
 
 
@@ -56,7 +56,7 @@ def main() -> int:
         return 0
     if not report:
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-        report = f"{runner_died(describe_exit(code))} while starting\n"
+        report = f"{describe_runner_death(describe_exit(code))} while starting\n"
     sys.stderr.write(report)
     return 1
 
@@ -65,7 +65,7 @@ def _run(path: Path, parent: TextIO) -> int:
     """Run the runner, and return its exit status. Report to `parent` that it has started, or why it can't."""
     try:
         os.chdir("/")
-        rights.withhold()
+        capabilities.disable_inheritance()
         with asyncio.Runner(loop_factory=_RunnerLoop) as loop:
             return loop.run(_serve(path, parent))
     except Exception as error:
@@ -85,20 +85,20 @@ def _describe_start_failure(path: Path, error: Exception) -> str:
         case OSError() | ValueError():
             return f"the runner can't serve {path}: {error}"
         case _:
-            return f"{runner_died(describe_exception(error))} while starting"
+            return f"{describe_runner_death(describe_exception(error))} while starting"
 
 
 async def _serve(path: Path, parent: TextIO) -> int:
     _redirect_standard_streams(path)
-    environment = inherited(os.environ)
-    prove_start(environment)
-    with one_at_a_time(path):
+    environment = strip_own_settings(os.environ)
+    run_self_test(environment)
+    with hold_startup_lock(path):
         spool = Spool(path)
         takeover = await take_over(path)
         runner = Runner(spool, takeover, environment)
         await runner.listen()
-        keep_spare(path)
-    parent.write("\n".join([_READY_MARKER, *(slot.name for slot in (takeover.slot, *takeover.earlier))]))
+        prepare_spare_slot(path)
+    parent.write("\n".join([_READY_MARKER, *(slot.name for slot in (takeover.slot, *takeover.earlier_runners))]))
     parent.close()
     await runner.serve()
     return 1 if runner.failed else 0

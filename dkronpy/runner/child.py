@@ -11,9 +11,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.runner.system.libc import memory_file
+from dkronpy.runner.system.libc import create_memory_file
 
-ROOT: Final = Path(__file__).parents[2]
+PACKAGE_ROOT: Final = Path(__file__).parents[2]
 """The directory that contains the `dkronpy` package. A child that starts there imports the same installation."""
 
 
@@ -22,17 +22,17 @@ def module_command(module: str, *arguments: str) -> tuple[str, ...]:
     return (sys.executable, "-X", "utf8", "-m", module, *arguments)
 
 
-async def run_child(module: str, *arguments: str, given: bytes, **options: Any) -> subprocess.CompletedProcess[bytes]:
+async def run_child(module: str, *arguments: str, stdin: bytes, **options: Any) -> subprocess.CompletedProcess[bytes]:
     """Run a module with `stdin` as its input, and further `options` of `Popen`. When the module ends or the call is
     cancelled, kill every process that the module has started. Raises OSError."""
-    with open(memory_file("input"), "w+b") as file:  # noqa: ASYNC230
-        file.write(given)
+    with open(create_memory_file("input"), "w+b") as file:  # noqa: ASYNC230
+        file.write(stdin)
         file.seek(0)
         command = module_command(module, *arguments)
         # The event loop's own subprocess support would use a full fork. gRPC would then keep running in the forked
         # copy, and consume responses from etcd that are meant for this process.
         process = subprocess.Popen(  # noqa: ASYNC220
-            command, stdin=file, stdout=subprocess.PIPE, cwd=ROOT, start_new_session=True, **options
+            command, stdin=file, stdout=subprocess.PIPE, cwd=PACKAGE_ROOT, start_new_session=True, **options
         )
     with process:
         try:

@@ -22,7 +22,7 @@ class NotStartedError(RuntimeError):
         self.exit_code = exit_code
 
 
-def enter(cwd: str, preferred: str, env: dict[str, str]) -> None:
+def change_directory(cwd: str, preferred: str, env: dict[str, str]) -> None:
     """Change to the `preferred` directory if it exists, and otherwise to `cwd`. Both may be empty."""
     if preferred and os.path.isdir(preferred):
         cwd = env["PWD"] = preferred
@@ -34,7 +34,7 @@ def enter(cwd: str, preferred: str, env: dict[str, str]) -> None:
         raise NotStartedError(f"cwd: can't change to {cwd!r}: {reason}") from error
 
 
-def places(program: str, env: dict[str, str]) -> list[str]:
+def list_candidate_paths(program: str, env: dict[str, str]) -> list[str]:
     """Return where a shell with this environment looks for a program."""
     if "/" in program:
         return [program]
@@ -45,17 +45,17 @@ def is_program(path: str) -> bool:
     return os.access(path, os.X_OK) and os.path.isfile(path)
 
 
-def locate(program: str, env: dict[str, str]) -> str:
+def find_program(program: str, env: dict[str, str]) -> str:
     """Return the path of a program, searching PATH as a shell does. Raises NotStartedError."""
     if "/" in program:
         return program
-    if path := next(filter(is_program, places(program, env)), ""):
+    if path := next(filter(is_program, list_candidate_paths(program, env)), ""):
         return path
     hint = "to run a shell command line, set shell to true"
     raise NotStartedError(f"command not found: {_quote(program)} is in no directory of PATH; {hint}", 127)
 
 
-def explain(error: Exception, program: str) -> NotStartedError:
+def explain_start_error(error: Exception, program: str) -> NotStartedError:
     """Convert an error from starting `program` into a message that the job's author can act on."""
     if not isinstance(error, OSError):
         return NotStartedError(f"can't start the command: {error}")
@@ -97,8 +97,8 @@ def _exec_command() -> None:
     argv, env, cwd, preferred, payload, account = marshal.load(sys.stdin.buffer)
     try:
         _replace_input(payload)
-        enter(cwd, preferred, env)
-        path = locate(argv[0], env)
+        change_directory(cwd, preferred, env)
+        path = find_program(argv[0], env)
         if account:
             uid, gid, groups = account
             os.fchown(1, uid, gid)  # lets the process open /dev/stdout
@@ -110,7 +110,7 @@ def _exec_command() -> None:
             signal.signal(signum, signal.SIG_DFL)
         os.execve(path, argv, env)
     except (OSError, ValueError) as error:
-        raise explain(error, argv[0]) from error
+        raise explain_start_error(error, argv[0]) from error
 
 
 if __name__ == "__main__":

@@ -20,11 +20,11 @@ from urllib.parse import quote
 import msgspec
 import yaml
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import execution_id
-from dkronpy.runner.system.rights import as_owner
-from dkronpy.util.files.documents import parse_one
-from dkronpy.util.files.text import decoded
+from dkronpy.runner.system.capabilities import as_owner
+from dkronpy.util.files.documents import parse_single_document
+from dkronpy.util.files.text import decode_text
 
 log = logging.getLogger(__name__)
 
@@ -33,46 +33,46 @@ log = logging.getLogger(__name__)
 # Empty directories are removed when the execution ends. Of the others, each job keeps the newest.
 
 _YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-KEPT: Final = 100
+MAX_DIRECTORIES_PER_JOB: Final = 100
 """How many non-empty directories each job keeps."""
 _EXECUTION_DIRECTORY_PATTERN: Final = re.compile(r"[0-9]+-[0-9]+-.*", re.DOTALL)
 """Matches the name of an execution's directory. Other entries belong to the job, and are never deleted."""
-MAX_RETURN_DATA: Final = 8000
+MAX_RETURN_DATA_BYTES: Final = 8000
 """The limit applies both to the file and to its content as JSON."""
 
 
 @dataclass
-class Directories:
+class RunDirectories:
     """Creates and deletes the directories of a node's executions. `data_dir` must be an absolute path."""
 
     data_dir: Path
 
-    def of_job(self, job: str) -> Path:
+    def job_path(self, job: str) -> Path:
         """Return the parent directory of a job's executions."""
         return self.data_dir / "runs" / job
 
-    def of_execution(self, key: Key) -> Path:
+    def execution_path(self, key: ExecutionKey) -> Path:
         job, group, attempt, node = key
-        return self.of_job(job) / quote(execution_id(group, attempt, node), safe="")
+        return self.job_path(job) / quote(execution_id(group, attempt, node), safe="")
 
-    def make(self, key: Key) -> Path:
+    def create(self, key: ExecutionKey) -> Path:
         """Create an execution's directory. Raises OSError."""
-        path = self.of_execution(key)
+        path = self.execution_path(key)
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         path.mkdir(mode=0o755, exist_ok=True)
         return path
 
-    def give(self, key: Key, uid: int, gid: int) -> None:
+    def change_owner(self, key: ExecutionKey, uid: int, gid: int) -> None:
         """Make another user the owner of an execution's directory. Raises OSError."""
-        path = self.of_execution(key)
+        path = self.execution_path(key)
         path.parent.parent.chmod(0o700)  # or `../..` would lead to the runs of other jobs
         path.chmod(0o755)  # whatever the umask: the runner still enters it
         os.chown(path, uid, gid, follow_symlinks=False)
 
-    def leave(self, key: Key) -> bool:
+    def remove_if_empty(self, key: ExecutionKey) -> bool:
         """Remove an ended execution's directory if it is empty. Returns whether it remains."""
         try:
-            self.of_execution(key).rmdir()
+            self.execution_path(key).rmdir()
         except FileNotFoundError:
             return False
         except OSError as error:
@@ -85,16 +85,16 @@ class Directories:
         """Delete a job's directories, except for the newest and the names `in_use`. This may take long, so don't call
         it in the event loop."""
         try:
-            names = os.listdir(self.of_job(job))
+            names = os.listdir(self.job_path(job))
             runs = sorted(filter(_EXECUTION_DIRECTORY_PATTERN.fullmatch, names), key=_chronological_key)
         except FileNotFoundError:
             return
         except OSError as error:
             log.warning("can't delete old executions' directories: %s", error, extra={"job": job})
             return
-        for name in runs[:-KEPT]:
+        for name in runs[:-MAX_DIRECTORIES_PER_JOB]:
             if name not in in_use:
-                _delete(self.of_job(job) / name)
+                _delete(self.job_path(job) / name)
 
 
 def read_return_data(directory: Path) -> tuple[str, str]:
@@ -106,21 +106,21 @@ def read_return_data(directory: Path) -> tuple[str, str]:
             text = _read_regular_file(directory, name)
             if text is None:
                 continue
-            value = msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decoded(text))
+            value = msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decode_text(text))
             encoded = msgspec.json.encode(value)
         except OSError as error:
             return "", f"{name} can't be read: {error.strerror}"
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues
             return "", f"{name} is not kept: {' '.join(str(error).split())}"
-        if len(encoded) > MAX_RETURN_DATA:
-            return "", f"{name} is not kept: as JSON it is larger than {MAX_RETURN_DATA} bytes"
+        if len(encoded) > MAX_RETURN_DATA_BYTES:
+            return "", f"{name} is not kept: as JSON it is larger than {MAX_RETURN_DATA_BYTES} bytes"
         return encoded.decode(), ""
     return "", ""
 
 
 def _parse_yaml(text: str) -> object:
     """Parse YAML with PyYAML's rules, in which `yes` is true. Jobs written for the scheduler dsari rely on them."""
-    parse_one(text)  # rejects what is nested or repeated too much for PyYAML
+    parse_single_document(text)  # rejects what is nested or repeated too much for PyYAML
     try:
         return yaml.load(text, _YAML_LOADER)
     except (ArithmeticError, LookupError, ValueError) as error:
@@ -138,11 +138,11 @@ def _read_regular_file(directory: Path, name: str) -> bytes | None:
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             raise ValueError("it is not a regular file")
-        content = os.read(descriptor, MAX_RETURN_DATA + 1)
+        content = os.read(descriptor, MAX_RETURN_DATA_BYTES + 1)
     finally:
         os.close(descriptor)
-    if len(content) > MAX_RETURN_DATA:
-        raise ValueError(f"it is larger than {MAX_RETURN_DATA} bytes")
+    if len(content) > MAX_RETURN_DATA_BYTES:
+        raise ValueError(f"it is larger than {MAX_RETURN_DATA_BYTES} bytes")
     return content
 
 
@@ -186,9 +186,9 @@ def _delete(directory: Path) -> None:
 # file, and lets that process wait until the runner has written everything and gives up the lease.
 
 _OUTPUT_FILE_NAME: Final = "output.txt"
-LIMIT: Final = 64 << 20
+MAX_OUTPUT_FILE_BYTES: Final = 64 << 20
 """The file is kept with the run's directory, so without a limit a job could fill the disk."""
-_TRUNCATED_NOTE: Final = f"\ndkron: this file ends here, after {LIMIT >> 20} MiB of output\n".encode()
+_TRUNCATED_NOTE: Final = f"\ndkron: this file ends here, after {MAX_OUTPUT_FILE_BYTES >> 20} MiB of output\n".encode()
 _EMPTIED_NOTE: Final = b"dkron: this file could not be written, so earlier output was removed from it\n"
 
 
@@ -210,7 +210,7 @@ class OutputFile:
         self.size = status.st_size
         self._leased = False
 
-    def lease(self) -> bool:
+    def acquire_lease(self) -> bool:
         """Make every process that opens the file wait for `release_lease`. The caller must handle SIGIO. Return false
         if a process has the file open now, so that the caller must try again later."""
         if self._fd >= 0 and not self._leased:
@@ -222,11 +222,11 @@ class OutputFile:
         return True
 
     @property
-    def awaited(self) -> bool:
+    def has_waiting_reader(self) -> bool:
         """Whether a process is blocked in opening the file, until `release_lease`."""
         return self._leased and self._fd >= 0 and fcntl.fcntl(self._fd, fcntl.F_GETLEASE) != fcntl.F_WRLCK
 
-    def release(self) -> None:
+    def release_lease(self) -> None:
         """Let the processes that have opened the file read it."""
         if self._leased and self._fd >= 0:
             with contextlib.suppress(OSError):  # the kernel has ended the lease, because the runner was suspended
@@ -234,9 +234,9 @@ class OutputFile:
         self._leased = False
 
     def append(self, data: bytes) -> None:
-        if self._fd < 0 or self.size > LIMIT:
+        if self._fd < 0 or self.size > MAX_OUTPUT_FILE_BYTES:
             return
-        remaining = memoryview(data)[: max(LIMIT - self.size, 0)]
+        remaining = memoryview(data)[: max(MAX_OUTPUT_FILE_BYTES - self.size, 0)]
         fits = len(remaining) == len(data)
         try:
             while remaining:
@@ -246,14 +246,14 @@ class OutputFile:
             if not fits:
                 self.size += os.write(self._fd, _TRUNCATED_NOTE)
         except OSError as error:
-            self.give_way(error)
+            self.truncate_and_close(error)
 
-    def give_way(self, error: OSError) -> None:
+    def truncate_and_close(self, error: OSError) -> None:
         """Free the space that the file takes, and write no more."""
         if self._fd < 0:
             return
         log.warning("can't write %s: %s", self._path, error.strerror)
-        self.release()
+        self.release_lease()
         with contextlib.suppress(OSError):  # the log says what is wrong
             os.ftruncate(self._fd, 0)
             os.write(self._fd, _EMPTIED_NOTE)

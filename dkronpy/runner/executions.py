@@ -12,39 +12,46 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.core.model.runs.common_cause import common_cause
-from dkronpy.core.model.runs.execution import RECALLED, State
-from dkronpy.core.options.executors import HostedConfig, parse
+from dkronpy.core.model.nodes.messages import (
+    Dispatch,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    ExecutionStatus,
+    OutputGrew,
+)
+from dkronpy.core.model.runs.common_cause import find_common_cause
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
+from dkronpy.core.options.executors import HostedConfig, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
-from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import HOUR
-from dkronpy.runner.deaths import describe_exception, recorded_cause, runner_died
-from dkronpy.runner.directories import Directories, read_return_data
-from dkronpy.runner.http import HttpClient, Outcome
+from dkronpy.runner.crash_report import describe_exception, describe_runner_death, read_cause
+from dkronpy.runner.directories import RunDirectories, read_return_data
+from dkronpy.runner.http import HttpJobClient, HttpOutcome
 from dkronpy.runner.journal import (
-    LONGEST_ERROR,
-    ROOM_FOR_END,
+    MAX_ERROR_CHARS,
+    RESERVED_BYTES_PER_EXECUTION,
     Accepted,
     Acked,
+    AcknowledgedExecutions,
     Exited,
     Finished,
-    Memory,
+    JournalRecord,
     Opened,
-    Record,
     Spawned,
     Stopping,
 )
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
-from dkronpy.runner.protocol import KNOWN, UNWRITABLE
-from dkronpy.runner.secret_values import KEY, Mask, lock, with_secrets
-from dkronpy.runner.shell import as_command
-from dkronpy.runner.spool import INLINE, Spool, note_line, spool_name
-from dkronpy.runner.supervisor import Listener, Supervisor
-from dkronpy.runner.system.process import boot_id
-from dkronpy.runner.system.users import Login, log_in, needs_login
-from dkronpy.runner.takeover import Takeover, unacknowledged
+from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON
+from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_secrets
+from dkronpy.runner.shell import build_executor_command
+from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, format_note, spool_name
+from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
+from dkronpy.runner.system.process import read_boot_id
+from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
+from dkronpy.runner.takeover import RunnerTakeover, find_unacknowledged
 
 log = logging.getLogger(__name__)
 
@@ -52,14 +59,14 @@ _ACKNOWLEDGED_RETENTION_NS: Final = HOUR  # For this long, an acknowledged execu
 _OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
 
 
-class Executions(Listener):
+class ExecutionManager(ExecutionListener):
     """Holds the unacknowledged executions, and remembers acknowledged executions so that none starts twice."""
 
     def __init__(
         self,
         spool: Spool,
-        takeover: Takeover,
-        emit: Callable[[Started | Grown | Ended], None],
+        takeover: RunnerTakeover,
+        emit: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
         environment: Mapping[str, str],
     ) -> None:
         """Take over the executions of dead runners. `emit` receives the events for the agent. The jobs' processes
@@ -68,30 +75,30 @@ class Executions(Listener):
         self._emit = emit
         self._loop = asyncio.get_running_loop()
         self._journal = takeover.journal
-        self._pending_records: list[Record] = []
+        self._pending_records: list[JournalRecord] = []
         """Records that are not in the journal yet."""
-        self._acknowledged = Memory(_ACKNOWLEDGED_RETENTION_NS)
+        self._acknowledged = AcknowledgedExecutions(_ACKNOWLEDGED_RETENTION_NS)
         self._executions: dict[str, LocalExecution] = {}
-        self._in_earlier_runners: dict[str, Key] = {}
+        self._in_earlier_runners: dict[str, ExecutionKey] = {}
         """The executions that earlier, still living runners had when this runner started."""
         self._with_new_output: set[LocalExecution] = set()
-        self._boot_id = boot_id()
-        self._directories = Directories(spool.path.parent)
-        death_cause = recorded_cause(spool.path, delete=True)
-        self._supervisor = Supervisor(self, environment, spool.id, self._directories, death_cause)
-        self._queue = StartQueue(self._start, self._supervisor.reap, self._supervisor.attend)
-        self._http = HttpClient()
-        for records in takeover.earlier.values():
-            remaining = unacknowledged(records, self._acknowledged)
+        self._boot_id = read_boot_id()
+        self._directories = RunDirectories(spool.path.parent)
+        death_cause = read_cause(spool.path, delete=True)
+        self._supervisor = ProcessSupervisor(self, environment, spool.id, self._directories, death_cause)
+        self._queue = StartQueue(self._start, self._supervisor.reap, self._supervisor.poll)
+        self._http = HttpJobClient()
+        for records in takeover.earlier_runners.values():
+            remaining = find_unacknowledged(records, self._acknowledged)
             self._in_earlier_runners |= {name: execution.accepted.key for name, execution in remaining.items()}
         self._recover(takeover.records, death_cause)
 
     @property
-    def idle(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether every execution is acknowledged."""
         return not self._executions
 
-    def status(self) -> list[ExecutionStatus]:
+    def list_statuses(self) -> list[ExecutionStatus]:
         """Return the status of every unacknowledged execution."""
         return [
             ExecutionStatus(
@@ -104,68 +111,68 @@ class Executions(Listener):
             for execution in self._executions.values()
         ]
 
-    def without_secrets(self, text: str) -> str:
+    def mask_secrets(self, text: str) -> str:
         """Return the text with the secrets of all executions masked."""
         for execution in self._executions.values():
             if (mask := execution.output.mask) is not None:
-                text = mask.text(text) or text  # a mask that doesn't know its secrets leaves nothing
+                text = mask.mask_text(text) or text  # a mask that doesn't know its secrets leaves nothing
         return text
 
-    async def start(self, dispatches: Sequence[Order]) -> list[tuple[Key, str]]:
+    async def start(self, dispatches: Sequence[Dispatch]) -> list[tuple[ExecutionKey, str]]:
         """Write the dispatches to the disk, and queue their executions. Return the rejected keys, with the reasons.
 
         A leader whose store was reset to older data may dispatch an execution that has already ended. The result is
         then sent again, or only the final state if the result has been deleted."""
-        rejected: list[tuple[Key, str]] = []
+        rejected: list[tuple[ExecutionKey, str]] = []
         accepted: dict[str, LocalExecution] = {}
         for dispatch in dispatches:
             name = spool_name(dispatch.key)
             if name in self._executions or name in accepted:
-                rejected.append((dispatch.key, KNOWN))
+                rejected.append((dispatch.key, ALREADY_STARTED_REASON))
                 if name in self._executions and (ended := self._executions[name].ended) is not None:
                     self._emit(ended)
             elif name in self._in_earlier_runners:
                 rejected.append((dispatch.key, "an earlier runner has started it already"))
-            elif (state := self._acknowledged.state(name)) is not None:
-                rejected.append((dispatch.key, KNOWN))
-                self._emit(Ended(dispatch.key, state, None, time.time_ns(), error=RECALLED))
+            elif (state := self._acknowledged.find_state(name)) is not None:
+                rejected.append((dispatch.key, ALREADY_STARTED_REASON))
+                self._emit(ExecutionEnded(dispatch.key, state, None, time.time_ns(), error=RECALLED_ERROR))
             else:
                 accepted[name] = self._accept(name, dispatch)
         # Reserving journal space now guarantees that every result can be recorded, even if the disk fills up.
-        room = ROOM_FOR_END * (len(self._executions) + len(accepted))
+        room = RESERVED_BYTES_PER_EXECUTION * (len(self._executions) + len(accepted))
         try:
             self._journal.append([execution.accepted for execution in accepted.values()], room=room)
             self._executions |= accepted  # before the await, so that a concurrent duplicate is rejected
-            await self._journal.durable()
+            await self._journal.wait_until_durable()
         except OSError as error:
             log.error("rejected %d orders: %s", len(accepted), error)
             for name in accepted:
                 self._executions.pop(name, None)
-            reason = f"the spool {self._spool.path} {UNWRITABLE}: {error.strerror or error}"
+            reason = f"the spool {self._spool.path} {UNWRITABLE_REASON}: {error.strerror or error}"
             return rejected + [(execution.key, reason) for execution in accepted.values()]
         self._queue.add(accepted.values())
         return rejected
 
-    def kill(self, key: Key, *, force: bool = False) -> bool:
+    def kill(self, key: ExecutionKey, *, force: bool = False) -> bool:
         """Stop an execution, and return whether it was running or about to start. `force` skips the grace period."""
-        self._supervisor.attend()  # it may have ended by itself
+        self._supervisor.poll()  # it may have ended by itself
         execution = self._executions.get(spool_name(key))
         if execution is None or execution.finished is not None:
             return False
         reason = "killed on request"
         if execution.spawned is None:
-            self.finished(execution, State.KILLED, error=reason)
-        elif execution.task is not None:
-            self.stopping(execution, Stopping(execution.id, State.KILLED, reason, time.monotonic_ns()))
-            execution.task.cancel()
+            self.on_finished(execution, State.KILLED, error=reason)
+        elif execution.http_task is not None:
+            self.on_stopping(execution, Stopping(execution.id, State.KILLED, reason, time.monotonic_ns()))
+            execution.http_task.cancel()
         else:
             self._supervisor.stop(execution, State.KILLED, reason, 0 if force else execution.accepted.grace)
         return True
 
-    def ack(self, keys: Sequence[Key]) -> None:
+    def ack(self, keys: Sequence[ExecutionKey]) -> None:
         """Delete the output and results of these executions if they have ended. They stay known, so they can't start
         again."""
-        self._supervisor.attend()  # or the compaction below would lose exits that are not handled yet
+        self._supervisor.poll()  # or the compaction below would lose exits that are not handled yet
         done = [
             execution
             for execution in map(self._executions.get, map(spool_name, keys))
@@ -174,14 +181,14 @@ class Executions(Listener):
         now = time.time_ns()
         self._acknowledged.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
         self._record(Acked(now, [execution.id for execution in done]))
-        self.save()
+        self.flush_journal()
         for execution in done:
             del self._executions[execution.id]
             execution.output.remove()
-        if self._journal.bulky:
-            self._journal.compact(self._snapshot_records(), ROOM_FOR_END * len(self._executions))
+        if self._journal.needs_compaction:
+            self._journal.compact(self._snapshot_records(), RESERVED_BYTES_PER_EXECUTION * len(self._executions))
 
-    def save(self) -> None:
+    def flush_journal(self) -> None:
         """Write the pending records to the journal. Their space is reserved, so this only fails if the disk is broken.
         The failure is logged, and the next runner won't know of these records."""
         if not self._pending_records:
@@ -194,37 +201,42 @@ class Executions(Listener):
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
-        tasks = [task for each in self._executions.values() for task in (each.login, each.task) if task is not None]
+        tasks = [
+            task
+            for each in self._executions.values()
+            for task in (each.user_lookup, each.http_task)
+            if task is not None
+        ]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self._http.close()
-        self.save()
+        self.flush_journal()
         self._journal.close()
 
-    async def discard(self) -> None:
+    async def discard_leftover_output(self) -> None:
         """Read and discard the output of processes that were left behind, until all of them have closed it."""
-        await self._supervisor.discard()
+        await self._supervisor.discard_leftover_output()
 
-    def started(self, execution: LocalExecution, spawned: Spawned) -> None:
+    def on_started(self, execution: LocalExecution, spawned: Spawned) -> None:
         execution.spawned = spawned
         self._record(spawned)
-        self._emit(Started(execution.key, spawned.at, spawned.main.pid if spawned.main else 0))
+        self._emit(ExecutionStarted(execution.key, spawned.at, spawned.main.pid if spawned.main else 0))
 
-    def stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
-        execution.stopping = msgspec.structs.replace(stopping, error=stopping.error[:LONGEST_ERROR])
+    def on_stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
+        execution.stopping = msgspec.structs.replace(stopping, error=stopping.error[:MAX_ERROR_CHARS])
         self._record(execution.stopping)
-        self.save()
+        self.flush_journal()
 
-    def output_grown(self, execution: LocalExecution) -> None:
+    def on_output(self, execution: LocalExecution) -> None:
         if not self._with_new_output:
             self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
         self._with_new_output.add(execution)
 
-    def exited(self, execution: LocalExecution, exited: Exited) -> None:
+    def on_exited(self, execution: LocalExecution, exited: Exited) -> None:
         self._record(exited)
 
-    def finished(
+    def on_finished(
         self,
         execution: LocalExecution,
         state: State,
@@ -233,38 +245,38 @@ class Executions(Listener):
         *,
         quiet: bool = False,
         connect_error: str = "",
-        unable: bool = False,
+        node_fault: bool = False,
     ) -> None:
         """Record and report an execution's result. `error` is also appended to the output; with `quiet`, only if the
         output is empty. `connect_error` says why an HTTP request got no connection. `node_fault` means that a problem
         of this node, such as a full disk, prevented the start."""
         output = execution.output
         if error and not (quiet and output.size):
-            output.note(error)
+            output.add_note(error)
         output.close()
         self._with_new_output.discard(execution)
-        inline = len(output.head) == output.size
+        inline = len(output.inline_data) == output.size
         data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
         if output.mask is not None:
-            data, problem = output.mask.json(data), output.mask.text(problem)
-        execution.ended = Ended(
+            data, problem = output.mask.mask_json(data), output.mask.mask_text(problem)
+        execution.ended = ExecutionEnded(
             key=execution.key,
             state=state,
             started=execution.spawned.at if execution.spawned else None,
             finished=execution.exited.at if execution.exited else time.time_ns(),
             exit_code=exit_code,
-            error="; ".join(filter(None, (error, output.cut, problem)))[:LONGEST_ERROR],
+            error="; ".join(filter(None, (error, output.write_error, problem)))[:MAX_ERROR_CHARS],
             size=output.size,
             sha256=output.sha256(),
             tail_start=0 if inline else output.size,
-            tail=output.head,
+            tail=output.inline_data,
             data=data,
             usage=execution.usage,
             cause=_find_common_cause(execution, connect_error or error)
             if connect_error or state is State.FAILED
             else "",
-            marks=output.marks(),
-            unable=unable,
+            marks=output.encode_line_times(),
+            unable=node_fault,
         )
         # The next runner can read return data from its file again, but couldn't mask the secrets in it.
         masked_data = data if output.mask is not None else ""
@@ -276,33 +288,33 @@ class Executions(Listener):
 
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
-        data_and_problem = read_return_data(self._directories.of_execution(execution.key))
-        if self._directories.leave(execution.key):
+        data_and_problem = read_return_data(self._directories.execution_path(execution.key))
+        if self._directories.remove_if_empty(execution.key):
             job = execution.key[0]
             keys = [*self._in_earlier_runners.values(), *(other.key for other in self._executions.values())]
-            in_use = {self._directories.of_execution(key).name for key in keys if key[0] == job}
+            in_use = {self._directories.execution_path(key).name for key in keys if key[0] == job}
             self._loop.run_in_executor(None, self._directories.prune, job, in_use)
         return data_and_problem
 
-    def _accept(self, name: str, dispatch: Order) -> LocalExecution:
+    def _accept(self, name: str, dispatch: Dispatch) -> LocalExecution:
         """Parse a dispatch into an execution. An invalid configuration is kept, and fails the execution at its
         start."""
         encrypted_secrets, hosted = b"", False
         try:
-            dispatch, config = with_secrets(dispatch, parse(dispatch.executor, dispatch.config))
+            dispatch, config = fill_in_secrets(dispatch, parse_executor_config(dispatch.executor, dispatch.config))
             if isinstance(config, HostedConfig):
-                hosted, (dispatch, config) = True, as_command(dispatch, config)
-        except ConfigError as error:
+                hosted, (dispatch, config) = True, build_executor_command(dispatch, config)
+        except ExecutorConfigError as error:
             config = error
         except Exception as error:  # otherwise the leader would send this dispatch to one runner after another
             log.exception("can't read an order", extra={"job": dispatch.job})
-            reason = describe_exception(error, Mask(dispatch.secrets.values()).text)
-            config = ConfigError([("executor_config", f"can't be read: {reason}")])
+            reason = describe_exception(error, SecretMask(dispatch.secrets.values()).mask_text)
+            config = ExecutorConfigError([("executor_config", f"can't be read: {reason}")])
         secrets = (*dispatch.secrets.values(),)
         is_shell = isinstance(config, ShellConfig)
         if secrets and is_shell:
-            encrypted_secrets, key = lock(secrets)
-            dispatch = msgspec.structs.replace(dispatch, overrides={**dispatch.overrides, KEY: key})
+            encrypted_secrets, key = encrypt_secrets(secrets)
+            dispatch = msgspec.structs.replace(dispatch, overrides={**dispatch.overrides, KEY_VARIABLE: key})
             secrets += (key,)
         accepted = Accepted(
             id=name,
@@ -318,23 +330,23 @@ class Executions(Listener):
             secrets=encrypted_secrets,
             hosted=hosted,
         )
-        execution = LocalExecution(accepted, self._spool.output(name, processed=dispatch.processed))
+        execution = LocalExecution(accepted, self._spool.create_output(name, processed=dispatch.processed))
         if secrets:
-            execution.output.mask = Mask(secrets)
-        execution.unstarted = (dispatch, config)
+            execution.output.mask = SecretMask(secrets)
+        execution.pending_start = (dispatch, config)
         return execution
 
     def _start(self, execution: LocalExecution) -> None:
-        unstarted, execution.unstarted = execution.unstarted, None
+        unstarted, execution.pending_start = execution.pending_start, None
         if unstarted is None or execution.finished is not None:
             return  # killed before it started
         dispatch, config = unstarted
-        if isinstance(config, ConfigError):
-            self.finished(execution, State.FAILED, error=str(config))
+        if isinstance(config, ExecutorConfigError):
+            self.on_finished(execution, State.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
             self._start_http_request(execution, config)
-        elif needs_login(config) and execution.login is None:
-            execution.unstarted = unstarted
+        elif needs_user_lookup(config) and execution.user_lookup is None:
+            execution.pending_start = unstarted
             self._look_up_user(execution, config)
         else:
             self._supervisor.start(execution, config, dispatch)
@@ -343,90 +355,92 @@ class Executions(Listener):
         """Look up the job's user in the background, so that other jobs can start, and then queue the execution
         again."""
 
-        def done(task: asyncio.Task[Login]) -> None:
+        def done(task: asyncio.Task[JobUser]) -> None:
             if not task.cancelled():  # `close` cancels it
                 task.exception()  # the start reports it, unless the execution was killed
                 self._queue.add([execution])
 
-        execution.login = self._loop.create_task(log_in(config))
-        execution.login.add_done_callback(done)
+        execution.user_lookup = self._loop.create_task(look_up_user(config))
+        execution.user_lookup.add_done_callback(done)
 
     def _start_http_request(self, execution: LocalExecution, config: HttpConfig) -> None:
         def write(data: bytes) -> None:
             execution.output.append(data)
-            self.output_grown(execution)
+            self.on_output(execution)
 
-        def done(task: asyncio.Task[Outcome]) -> None:
+        def done(task: asyncio.Task[HttpOutcome]) -> None:
             if execution.stopping is not None:
-                self.finished(execution, execution.stopping.state, error=execution.stopping.error)
+                self.on_finished(execution, execution.stopping.state, error=execution.stopping.error)
             elif not task.cancelled():  # `close` cancels it; the next runner reports the execution as lost
                 failure = task.exception()
                 if failure is not None:
                     log.error("the http executor failed", exc_info=failure, extra={"job": execution.key[0]})
-                    self.finished(execution, State.FAILED, error=f"the http executor failed: {failure!r}")
+                    self.on_finished(execution, State.FAILED, error=f"the http executor failed: {failure!r}")
                 else:
                     state, error, note, connect_error = task.result()
                     if (mask := execution.output.mask) is not None:  # a server may have sent the request back
-                        error, note = mask.text(error), mask.text(note)
+                        error, note = mask.mask_text(error), mask.mask_text(note)
                     if note:
-                        execution.output.note(note)
-                    self.finished(execution, state, error=error, quiet=True, connect_error=connect_error)
+                        execution.output.add_note(note)
+                    self.on_finished(execution, state, error=error, quiet=True, connect_error=connect_error)
 
-        self.started(execution, Spawned(execution.id, time.time_ns()))
-        execution.task = self._loop.create_task(self._http.run(config, write))
-        execution.task.add_done_callback(done)
+        self.on_started(execution, Spawned(execution.id, time.time_ns()))
+        execution.http_task = self._loop.create_task(self._http.run(config, write))
+        execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:
         grown, self._with_new_output = self._with_new_output, set()
         for execution in grown:
-            self._emit(Grown(execution.key, execution.output.size))
+            self._emit(OutputGrew(execution.key, execution.output.size))
 
-    def _record(self, record: Record) -> None:
+    def _record(self, record: JournalRecord) -> None:
         """Queue a record for the journal. All records of one iteration of the event loop are written together."""
         if not self._pending_records:
-            self._loop.call_soon(self.save)
+            self._loop.call_soon(self.flush_journal)
         self._pending_records.append(record)
 
-    def _snapshot_records(self) -> Iterator[Record]:
+    def _snapshot_records(self) -> Iterator[JournalRecord]:
         """Yield the records that a compacted journal must hold."""
         yield Opened(self._boot_id, time.time_ns())
         yield from self._acknowledged.records()
         for execution in self._executions.values():
             yield from execution.records()
 
-    def _recover(self, records: Iterable[Record], death_cause: str) -> None:
+    def _recover(self, records: Iterable[JournalRecord], death_cause: str) -> None:
         """Restore the executions in the journals of dead runners, and adopt the processes that still run."""
-        pending = unacknowledged(records, self._acknowledged)
+        pending = find_unacknowledged(records, self._acknowledged)
         self._record(Opened(self._boot_id, time.time_ns()))
         # Delete output that was acknowledged but not yet deleted when the runner crashed.
-        for name in set(self._spool.outputs()) - pending.keys() - self._in_earlier_runners.keys():
-            self._spool.resume(name).remove()
+        for name in set(self._spool.list_outputs()) - pending.keys() - self._in_earlier_runners.keys():
+            self._spool.resume_output(name).remove()
         self._executions = {
-            name: LocalExecution.resume(replayed, self._spool.resume(name)) for name, replayed in pending.items()
+            name: LocalExecution.resume(replayed, self._spool.resume_output(name)) for name, replayed in pending.items()
         }
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:
-                execution.output.copy_to(self._directories.of_execution(execution.key))
+                execution.output.copy_to(self._directories.execution_path(execution.key))
             if execution.finished is not None:
                 ended = execution.finished.ended
-                inline = len(execution.output.head) == ended.size <= INLINE
-                execution.ended = msgspec.structs.replace(ended, tail=execution.output.head) if inline else ended
+                inline = len(execution.output.inline_data) == ended.size <= MAX_INLINE_BYTES
+                execution.ended = msgspec.structs.replace(ended, tail=execution.output.inline_data) if inline else ended
                 if execution.accepted.directory and not execution.accepted.secrets:
-                    data, _ = read_return_data(self._directories.of_execution(execution.key))
+                    data, _ = read_return_data(self._directories.execution_path(execution.key))
                     execution.ended = msgspec.structs.replace(execution.ended, data=data)
                 execution.output.close()
             elif execution.accepted.process:
-                self._supervisor.adopt(execution, same_boot=pending[execution.id].boot == self._boot_id)
+                self._supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
             else:
-                self.finished(execution, State.LOST, error=f"{runner_died(death_cause)} during the request")
-        self._supervisor.attend()
-        self.save()
+                self.on_finished(
+                    execution, State.LOST, error=f"{describe_runner_death(death_cause)} during the request"
+                )
+        self._supervisor.poll()
+        self.flush_journal()
 
 
 def _find_common_cause(execution: LocalExecution, error: str) -> str:
     """Return a cause of the failure that other jobs may share, such as an unreachable host, or "". It is taken from
     `error` if there is one, and otherwise from the end of the output. A cause that contains a secret is dropped."""
     output = execution.output
-    text = note_line(error) if error else output.end
-    cause = common_cause(text, execution.key[3], remote=execution.accepted.hosted)
-    return cause if output.mask is None or output.mask.text(cause) == cause else ""
+    text = format_note(error) if error else output.tail
+    cause = find_common_cause(text, execution.key[3], remote=execution.accepted.hosted)
+    return cause if output.mask is None or output.mask.mask_text(cause) == cause else ""

@@ -22,11 +22,11 @@ from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.values.go_pattern import Pattern
 from dkronpy.core.values.units import format_duration
-from dkronpy.runner.http_progress import Progress, noted_socket, unconnected
-from dkronpy.util.files.text import Version, version_of
-from dkronpy.util.net.proxies import by_proxy
-from dkronpy.util.net.requests import LONGEST_HEADER, as_written, escaping
-from dkronpy.util.threads import Threads
+from dkronpy.runner.http_progress import RequestProgress, create_tracked_socket, describe_connect_error
+from dkronpy.util.files.text import FileVersion, file_version
+from dkronpy.util.net.proxies import proxy_middleware
+from dkronpy.util.net.requests import MAX_HEADER_BYTES, verbatim_url, verbatim_url_middleware
+from dkronpy.util.threads import DaemonThreadPool
 from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context
 
 log = logging.getLogger(__name__)
@@ -34,31 +34,33 @@ log = logging.getLogger(__name__)
 _MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees this much of the body.
 _MAX_URL_CHARS: Final = 120
 _MATCH_TIMEOUT_SECONDS: Final = 0.5
-_TLS_FILE_THREADS: Final = Threads("the files for TLS", 100)
+_TLS_FILE_THREADS: Final = DaemonThreadPool("the files for TLS", 100)
 
 
-class Outcome(NamedTuple):
+class HttpOutcome(NamedTuple):
     """How the request ended. `note` is added to the output if there was no complete response."""
 
     state: State
     error: str = ""
     note: str = ""
-    unreached: str = ""
+    connect_error: str = ""
     """Why no connection could be made (see `describe_connect_error`), or "" if one was made."""
 
 
-class HttpClient:
+class HttpJobClient:
     """Sends requests over one pool of connections, which the first request creates."""
 
     def __init__(self) -> None:
         self._session: aiohttp.ClientSession | None = None
 
-    async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> Outcome:
+    async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> HttpOutcome:
         """Send the request, and pass the body of the response to `write`."""
-        progress, timeout = Progress(), asyncio.timeout(config.timeout / 1e9 or None)
+        progress, timeout = RequestProgress(), asyncio.timeout(config.timeout / 1e9 or None)
         stall: list[str] = []
         # The timeout closes the connection. This timer fires just before that, and records how far the request got.
-        timer = asyncio.get_running_loop().call_at(timeout.when() or math.inf, lambda: stall.extend(progress.waiting()))
+        timer = asyncio.get_running_loop().call_at(
+            timeout.when() or math.inf, lambda: stall.extend(progress.describe_stall())
+        )
         try:
             async with timeout:
                 status, body = await self._exchange(config, progress, write)
@@ -66,35 +68,39 @@ class HttpClient:
             if timeout.expired():
                 phase, connect_error = stall
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
-                return Outcome(State.TIMED_OUT, text, text, connect_error)
-            text = f"{config.method} {_shorten_url(config.written_url or config.url)}: {progress.failure(error)}"
-            return Outcome(State.FAILED, text, text, unconnected(error))
+                return HttpOutcome(State.TIMED_OUT, text, text, connect_error)
+            text = (
+                f"{config.method} {_shorten_url(config.display_url or config.url)}: {progress.describe_failure(error)}"
+            )
+            return HttpOutcome(State.FAILED, text, text, describe_connect_error(error))
         finally:
             timer.cancel()
-        problem = _check_response(config, progress.or_proxy("the server"), status, body)
-        return Outcome(State.FAILED if problem else State.SUCCESS, problem)
+        problem = _check_response(config, progress.name_responder("the server"), status, body)
+        return HttpOutcome(State.FAILED if problem else State.SUCCESS, problem)
 
     async def _exchange(
-        self, config: HttpConfig, progress: Progress, write: Callable[[bytes], None]
+        self, config: HttpConfig, progress: RequestProgress, write: Callable[[bytes], None]
     ) -> tuple[int, bytearray]:
         """Return the status, and as much of the body as `expectBody` needs."""
         body = bytearray()
         async with self._get_session().request(
             config.method,
-            as_written(config.url),
+            verbatim_url(config.url),
             headers=_build_headers(config),
             data=config.body.encode() or None,
             ssl=await _get_tls_context(config),
-            middlewares=(escaping, progress.follow) if config.direct else (escaping, by_proxy, progress.follow),
+            middlewares=(verbatim_url_middleware, progress.track)
+            if config.bypass_proxy
+            else (verbatim_url_middleware, proxy_middleware, progress.track),
             trace_request_ctx={"progress": progress},
         ) as response:
             if config.debug:
-                url = config.written_url or config.url
+                url = config.display_url or config.url
                 log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
             with _fail_on_invalid_chunk(response):
                 async for chunk in response.content.iter_any():
                     write(chunk)
-                    if config.pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
+                    if config.body_pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
                         body += chunk
         return response.status, body
 
@@ -107,11 +113,11 @@ class HttpClient:
             trace = aiohttp.TraceConfig()
             trace.on_request_headers_sent.append(_on_headers_sent)
             self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=0, socket_factory=noted_socket),
+                connector=aiohttp.TCPConnector(limit=0, socket_factory=create_tracked_socket),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 timeout=aiohttp.ClientTimeout(),
-                max_line_size=LONGEST_HEADER,
-                max_field_size=LONGEST_HEADER,
+                max_line_size=MAX_HEADER_BYTES,
+                max_field_size=MAX_HEADER_BYTES,
                 requote_redirect_url=False,
                 trace_configs=[trace],
             )
@@ -164,15 +170,15 @@ def _shorten_url(url: str) -> str:
 
 def _check_response(config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
     """Explain why the response isn't the expected one. Returns an empty string if it is."""
-    if not (status in config.codes if config.codes else 200 <= status <= 299):
-        expected = ", ".join(map(str, config.codes)) or "2xx"
+    if not (status in config.success_codes if config.success_codes else 200 <= status <= 299):
+        expected = ", ".join(map(str, config.success_codes)) or "2xx"
         return f"{sender} answered {status}, expected {expected}"
-    if config.pattern is not None:
-        matches = _search_with_timeout(config.pattern, body.decode(errors="replace"))
+    if config.body_pattern is not None:
+        matches = _search_with_timeout(config.body_pattern, body.decode(errors="replace"))
         if matches is None:
             return f"expectBody took longer than {_MATCH_TIMEOUT_SECONDS} s to match: use a simpler pattern"
         if not matches:
-            return f"the body does not match {config.pattern.pattern!r}"
+            return f"the body does not match {config.body_pattern.pattern!r}"
     return ""
 
 
@@ -200,18 +206,18 @@ async def _get_tls_context(config: HttpConfig) -> ssl.SSLContext:
     if config.verify and not (any(paths) or config.authorities_pem):
         return https_context()
     # The files may be on a network drive that hangs, so they are read in a thread.
-    return await _TLS_FILE_THREADS.ask(_current_tls_context, config.verify, config.authorities_pem, paths)
+    return await _TLS_FILE_THREADS.run_shared(_current_tls_context, config.verify, config.authorities_pem, paths)
 
 
 def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) -> ssl.SSLContext:
     # The versions are part of the cache key, so that a renewed certificate is loaded.
-    versions = tuple(version_of(path) if path else None for path in paths)
+    versions = tuple(file_version(path) if path else None for path in paths)
     return _cached_tls_context(verify, pem, *paths, versions)
 
 
 @lru_cache(maxsize=64)
 def _cached_tls_context(
-    verify: bool, pem: str, certificate: str, key: str, authorities: str, _versions: tuple[Version, ...]
+    verify: bool, pem: str, certificate: str, key: str, authorities: str, _versions: tuple[FileVersion, ...]
 ) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
     context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None), pem)

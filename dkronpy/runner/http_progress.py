@@ -13,9 +13,9 @@ import aiohttp
 from aiohttp import http_exceptions
 
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.net.proxies import proxy_problem
-from dkronpy.util.net.requests import LONGEST_HEADER
-from dkronpy.util.tls.outgoing import reason
+from dkronpy.util.net.proxies import explain_proxy_error
+from dkronpy.util.net.requests import MAX_HEADER_BYTES
+from dkronpy.util.tls.outgoing import explain_connection_error
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,7 +27,7 @@ _sockets: Final = ContextVar[list[socket.socket]]("sockets")
 """The sockets that the current task's request has opened."""
 
 
-def noted_socket(address: aiohttp.AddrInfoType) -> socket.socket:
+def create_tracked_socket(address: aiohttp.AddrInfoType) -> socket.socket:
     """Create a socket for aiohttp and remember it, because aiohttp doesn't report whether it has connected."""
     sock = socket.socket(*address[:3])
     _sockets.get().append(sock)
@@ -39,19 +39,19 @@ class _ConnectionDroppedError(aiohttp.ClientError):
     request again, and so run the job twice."""
 
 
-class Progress:
+class RequestProgress:
     """The progress of a job's HTTP request. After a redirect, it describes the latest request."""
 
     def __init__(self) -> None:
         self._request: aiohttp.ClientRequest | None = None
         self._response: aiohttp.ClientResponse | None = None
         self._new_sockets: list[socket.socket] = []
-        self.sent = False
+        self.headers_sent = False
         """Whether the request's headers have been sent."""
 
-    async def follow(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    async def track(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
         """Send a request, and record its progress. This must be the last aiohttp middleware."""
-        self._request, self._response, self.sent = request, None, False
+        self._request, self._response, self.headers_sent = request, None, False
         self._new_sockets = list[socket.socket]()
         _sockets.set(self._new_sockets)
         for name, value in request.headers.items():
@@ -60,7 +60,9 @@ class Progress:
         try:
             self._response = await send(request)
         except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
-            if self._new_sockets and self.sent:  # a connection from the pool may have been closed before the request
+            if (
+                self._new_sockets and self.headers_sent
+            ):  # a connection from the pool may have been closed before the request
                 raise _ConnectionDroppedError from error
             raise
         return self._response
@@ -77,24 +79,24 @@ class Progress:
 
     @property
     def _peer(self) -> str:
-        return self.or_proxy(self._server)
+        return self.name_responder(self._server)
 
-    def or_proxy(self, server: str) -> str:
+    def name_responder(self, server: str) -> str:
         """Name the sender of the response. Without TLS, a proxy's own response looks like one from `server`."""
-        if self._proxy is None or (self.sent and self._request is not None and self._request.is_ssl()):
+        if self._proxy is None or (self.headers_sent and self._request is not None and self._request.is_ssl()):
             return server
         return f"{server} or the proxy {_format_endpoint(self._proxy)}"
 
     # ---- a request that takes too long
 
-    def waiting(self) -> tuple[str, str]:
+    def describe_stall(self) -> tuple[str, str]:
         """Return (what the request is waiting for, the connect error). The connect error is worded as by
         `describe_connect_error`, and is empty if a connection was made."""
         if self._response is not None:
             return f"{self._peer} answered {self._response.status}, and sent {self._format_received()} of the body", ""
         if self._request is None:
             return "the drive with the files for TLS did not answer", ""
-        if self.sent:
+        if self.headers_sent:
             return f"{self._peer} took the request, but did not answer", ""
         if any(map(_is_connected, self._new_sockets)):
             if self._proxy is not None:
@@ -115,13 +117,13 @@ class Progress:
 
     # ---- a request that fails
 
-    def failure(self, error: BaseException) -> str:
+    def describe_failure(self, error: BaseException) -> str:
         """Explain a failed request with the most specific description that fits the error."""
         if isinstance(error, _ConnectionDroppedError):
             error = error.__cause__ or error
         return (
-            proxy_problem(error)
-            or unconnected(error)
+            explain_proxy_error(error)
+            or describe_connect_error(error)
             or self._describe_redirect_error(error)
             or self._describe_parse_error(error)
             or self._describe_broken_connection(error)
@@ -147,7 +149,7 @@ class Progress:
             case http_exceptions.ContentLengthError() | http_exceptions.TransferEncodingError() if self._response:
                 return f"the body from {peer} breaks off after {self._format_received()}"
             case http_exceptions.LineTooLong():
-                return f"the answer of {peer} has a header of more than {LONGEST_HEADER} bytes"
+                return f"the answer of {peer} has a header of more than {MAX_HEADER_BYTES} bytes"
             case http_exceptions.BadStatusLine():
                 return f"{peer} does not answer in HTTP: check the port, and whether it needs https://"
             case other:
@@ -167,8 +169,8 @@ class Progress:
             return f"{peer} closed the connection {when}{self._certificate_hint()}"
         if not isinstance(error, OSError | aiohttp.ClientConnectionError) or self._request is None:
             return ""
-        why = reason(error) if isinstance(error, OSError) else "it closed the connection"
-        if not self.sent and self._request.is_ssl():
+        why = explain_connection_error(error) if isinstance(error, OSError) else "it closed the connection"
+        if not self.headers_sent and self._request.is_ssl():
             return f"no TLS with {peer}: {why}"
         if self._response is not None:
             return f"the body from {peer} breaks off after {self._format_received()}: {why}"
@@ -179,13 +181,13 @@ class Progress:
         return "; it may want a client certificate" if self._request is not None and self._request.is_ssl() else ""
 
 
-def unconnected(error: BaseException) -> str:
+def describe_connect_error(error: BaseException) -> str:
     """Describe a failure to connect as "no connection to HOST:PORT: REASON". Return "" for other errors."""
     if not isinstance(error, aiohttp.ClientConnectorError) or isinstance(error, aiohttp.ClientSSLError):
         return ""
     if isinstance(error.os_error, ConnectionResetError | ConnectionAbortedError):  # during the TLS handshake
         return ""
-    return f"no connection to {join_host_port(error.host, error.port)}: {reason(error.os_error)}"
+    return f"no connection to {join_host_port(error.host, error.port)}: {explain_connection_error(error.os_error)}"
 
 
 def _describe_invalid_request(error: BaseException) -> str:
@@ -203,7 +205,7 @@ def _describe_invalid_request(error: BaseException) -> str:
 def _describe_tls_error(error: ssl.SSLError) -> str:
     code = getattr(error, "reason", None)
     if isinstance(error, ssl.SSLCertVerificationError) or code in (None, "WRONG_VERSION_NUMBER"):
-        return reason(error)
+        return explain_connection_error(error)
     words = code.rpartition("ALERT_")[2].replace("_", " ").lower()
     if "ALERT_" not in code:
         return words

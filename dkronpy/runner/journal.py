@@ -25,7 +25,7 @@ from typing import BinaryIO, Final, TypeAlias
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.runner.spool import sync_directory
@@ -40,10 +40,10 @@ _FRAME_HEADER_BYTES: Final = 8
 _STATE_MASKS: Final = {State.SUCCESS: 1, State.FAILED: 2, State.TIMED_OUT: 3, State.KILLED: 4}
 """The XOR masks with which `AcknowledgedExecutions` encodes a final state. Journals contain the results."""
 
-ROOM_FOR_END: Final = 4096
+RESERVED_BYTES_PER_EXECUTION: Final = 4096
 """The space for the records that follow an `Accepted`: enough for a key and two errors of `MAX_ERROR_CHARS`."""
 
-LONGEST_ERROR: Final = 300
+MAX_ERROR_CHARS: Final = 300
 
 
 class Opened(msgspec.Struct, frozen=True, tag="opened", array_like=True):
@@ -57,7 +57,7 @@ class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
     """The runner will start the execution `id`, once. A `timeout` of 0 means none."""
 
     id: str
-    key: Key
+    key: ExecutionKey
     at: TimeNs
     process: bool
     """Whether the execution is a process, and not an HTTP request."""
@@ -113,7 +113,7 @@ class Finished(msgspec.Struct, frozen=True, tag="finished", array_like=True):
     If the execution had secrets, `ended` does hold the returned data, masked, because the file isn't masked."""
 
     id: str
-    ended: Ended
+    ended: ExecutionEnded
 
 
 class Acked(msgspec.Struct, frozen=True, tag="acked", array_like=True):
@@ -123,7 +123,7 @@ class Acked(msgspec.Struct, frozen=True, tag="acked", array_like=True):
     ids: list[str]
 
 
-class Remembered(msgspec.Struct, frozen=True, tag="remembered", array_like=True):
+class AckedFingerprints(msgspec.Struct, frozen=True, tag="remembered", array_like=True):
     """Replaces `Acked` records in a compacted journal. `prints` holds sorted fingerprints (see
     `AcknowledgedExecutions`), 8 bytes each in the machine's byte order. `newest` is the time of the last
     acknowledgement."""
@@ -132,10 +132,10 @@ class Remembered(msgspec.Struct, frozen=True, tag="remembered", array_like=True)
     prints: bytes
 
 
-Record: TypeAlias = Opened | Accepted | Spawned | Stopping | Exited | Finished | Acked | Remembered
+JournalRecord: TypeAlias = Opened | Accepted | Spawned | Stopping | Exited | Finished | Acked | AckedFingerprints
 
 _encoder: Final = msgspec.msgpack.Encoder()
-_decoder: Final = msgspec.msgpack.Decoder(Record)
+_decoder: Final = msgspec.msgpack.Decoder(JournalRecord)
 
 
 class Journal:
@@ -163,7 +163,7 @@ class Journal:
         self._allocated = os.fstat(self._fd).st_size
         self._compact_at = _MIN_COMPACTION_BYTES
 
-    def replay(self) -> Iterator[Record]:
+    def replay(self) -> Iterator[JournalRecord]:
         """Yield every record, oldest first. Afterwards the journal ends after the last complete one."""
         with open(self._fd, "rb", closefd=False) as file:
             file.seek(self._end)
@@ -175,7 +175,7 @@ class Journal:
             log.warning("the journal was cut short at byte %d of %d", self._end, self._allocated)
             _write_all(self._fd, bytes(len(rest)), self._end)
 
-    def append(self, records: Iterable[Record], *, room: int = 0) -> None:
+    def append(self, records: Iterable[JournalRecord], *, room: int = 0) -> None:
         """Append `records` and reserve `room` bytes for later ones. Raises: OSError, and then appends nothing."""
         if self._sync_error:
             raise OSError(self._sync_error)
@@ -194,7 +194,7 @@ class Journal:
         os.fdatasync(self._fd)
         self._synced_count = self._append_count
 
-    async def durable(self) -> None:
+    async def wait_until_durable(self) -> None:
         """Wait until all records appended so far are on the disk. Concurrent callers share one fdatasync.
 
         Raises: OSError. After that the content of the disk is unknown, so the journal accepts no more records.
@@ -219,11 +219,11 @@ class Journal:
         self._synced_count = appended
 
     @property
-    def bulky(self) -> bool:
+    def needs_compaction(self) -> bool:
         """Whether the journal has grown enough to be compacted. A running sync still needs the old file."""
         return self._end > self._compact_at and self._syncing is None
 
-    def compact(self, records: Iterable[Record], room: int) -> None:
+    def compact(self, records: Iterable[JournalRecord], room: int) -> None:
         """Replace the journal with `records`. If that fails, keep it, and try again at twice the size."""
         data = _FILE_HEADER + b"".join(map(_encode_frame, records))
         path = self._path.with_suffix(".new")
@@ -255,7 +255,7 @@ class Journal:
         os.close(self._fd)
 
 
-def read(path: Path) -> Iterator[Record]:
+def read_records(path: Path) -> Iterator[JournalRecord]:
     """Yield every record of a journal that another runner may be writing to. Raises: OSError, ValueError."""
     with open(path, "rb") as file:
         file.seek(len(_FILE_HEADER))
@@ -263,7 +263,7 @@ def read(path: Path) -> Iterator[Record]:
             yield record
 
 
-class Memory:
+class AcknowledgedExecutions:
     """Remembers acknowledged executions and their final states for at least `keep`, in 16 bytes each.
 
     An execution's fingerprint is the first 64 bits of its id, which is a hash. With a million remembered, one in 10^13
@@ -288,18 +288,18 @@ class Memory:
             self._recent = set()
         self._batches = [(newest, batch) for newest, batch in self._batches if newest > at - self._retention]
 
-    def restore(self, record: Remembered) -> None:
+    def restore(self, record: AckedFingerprints) -> None:
         """Load what `records` returned."""
         self._batches.append((record.newest, array("Q", record.prints)))
 
-    def records(self) -> Iterator[Remembered]:
+    def records(self) -> Iterator[AckedFingerprints]:
         """Yield everything in memory, for `Journal.compact`."""
         for newest, batch in self._batches:
-            yield Remembered(newest, batch.tobytes())
+            yield AckedFingerprints(newest, batch.tobytes())
         if self._recent:
-            yield Remembered(self._newest, array("Q", sorted(self._recent)).tobytes())
+            yield AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes())
 
-    def state(self, name: str) -> State | None:
+    def find_state(self, name: str) -> State | None:
         """Return an execution's final state: `lost` if only its id is remembered, and None if it is unknown."""
         fingerprint = _fingerprint(name)
         if not self._has(fingerprint):
@@ -320,7 +320,7 @@ def _fingerprint(name: str) -> int:
     return int(name[:16], 16)
 
 
-def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[Record, int]]:
+def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[JournalRecord, int]]:
     """Yield the records from the file's position on, with their lengths, up to the first incomplete record."""
     size = os.fstat(file.fileno()).st_size
     while True:
@@ -336,7 +336,7 @@ def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[Record, int]]:
         yield record, _FRAME_HEADER_BYTES + length
 
 
-def _encode_frame(record: Record) -> bytes:
+def _encode_frame(record: JournalRecord) -> bytes:
     payload = _encoder.encode(record)
     return len(payload).to_bytes(4, "big") + zlib.crc32(payload).to_bytes(4, "big") + payload
 

@@ -11,21 +11,21 @@ from types import FrameType
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.runner.journal import Exited, Finished, Spawned, Stopping
-from dkronpy.runner.secret_values import Silence
+from dkronpy.runner.secret_values import HideAllMask
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from dkronpy.core.model.nodes.order import Ended, Key, Order
+    from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey
     from dkronpy.core.model.runs.execution import Usage
     from dkronpy.core.options.http import HttpConfig
-    from dkronpy.core.options.options import ConfigError
+    from dkronpy.core.options.options import ExecutorConfigError
     from dkronpy.core.options.shell import ShellConfig
-    from dkronpy.runner.http import Outcome
-    from dkronpy.runner.journal import Accepted, Record
+    from dkronpy.runner.http import HttpOutcome
+    from dkronpy.runner.journal import Accepted, JournalRecord
     from dkronpy.runner.spool import SpoolOutput
     from dkronpy.runner.system.process import MainProcess
-    from dkronpy.runner.system.users import Login
+    from dkronpy.runner.system.users import JobUser
     from dkronpy.runner.takeover import ReplayedExecution
 
 
@@ -42,16 +42,16 @@ class LocalExecution:
     finished: Finished | None = None
     usage: Usage | None = None
     """The processor time and memory used by the processes that have ended so far, if known."""
-    ended: Ended | None = None
+    ended: ExecutionEnded | None = None
     """The result: `finished.ended` with the tail of the output."""
-    unstarted: tuple[Order, ShellConfig | HttpConfig | ConfigError] | None = None
+    pending_start: tuple[Dispatch, ShellConfig | HttpConfig | ExecutorConfigError] | None = None
     """The dispatch and its parsed configuration, until the execution starts."""
-    login: asyncio.Task[Login] | None = None
-    task: asyncio.Task[Outcome] | None = None
+    user_lookup: asyncio.Task[JobUser] | None = None
+    http_task: asyncio.Task[HttpOutcome] | None = None
     pipe: int = -1
     """The descriptor from which the output is read, or -1."""
     timer: asyncio.TimerHandle | None = None
-    trailing: bool = False
+    has_trailing_output: bool = False
     """Whether the main process has ended, but processes that it left behind still have the output open."""
 
     @classmethod
@@ -59,8 +59,8 @@ class LocalExecution:
         """Restore an execution of an earlier runner from its journal."""
         execution = cls(replayed.accepted, output)
         if execution.accepted.secrets:
-            output.mask = Silence()  # until the supervisor has decrypted the secrets
-        for record in replayed.later:
+            output.mask = HideAllMask()  # until the supervisor has decrypted the secrets
+        for record in replayed.later_records:
             match record:
                 case Spawned():
                     execution.spawned = record
@@ -80,14 +80,14 @@ class LocalExecution:
         return self.accepted.id
 
     @property
-    def key(self) -> Key:
+    def key(self) -> ExecutionKey:
         return self.accepted.key
 
     @property
     def main(self) -> MainProcess | None:
         return self.spawned.main if self.spawned else None
 
-    def records(self) -> Iterator[Record]:
+    def records(self) -> Iterator[JournalRecord]:
         """Yield the records that a compacted journal must hold."""
         for record in (self.accepted, self.spawned, self.stopping, self.exited, self.finished):
             if record is not None:

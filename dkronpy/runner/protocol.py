@@ -13,8 +13,15 @@ from typing import Final, TypeAlias, cast
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.runner.slots import Slot
+from dkronpy.core.model.nodes.messages import (
+    Dispatch,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    ExecutionStatus,
+    OutputGrew,
+)
+from dkronpy.runner.slots import RunnerSlot
 
 log = logging.getLogger(__name__)
 
@@ -27,32 +34,32 @@ log = logging.getLogger(__name__)
 # After an upgrade an agent meets the older runner, which lives until its executions have ended. So an agent supports
 # every version since 1, and tells runners to end in the way the first release did (see `dkronpy.runner.takeover`).
 
-VERSIONS: Final = (1,)
+SUPPORTED_VERSIONS: Final = (1,)
 
-LONGEST: Final = 256 << 20
+MAX_MESSAGE_BYTES: Final = 256 << 20
 
-KNOWN: Final = "known already: it was started, and nothing starts twice"
+ALREADY_STARTED_REASON: Final = "known already: it was started, and nothing starts twice"
 """The reason for rejecting a dispatch whose execution has started before. Agents compare this text, so it can't
 change."""
 
-TOLD_TO_END: Final = "the runner was told to end: send it to its successor"
+SHUTTING_DOWN_REASON: Final = "the runner was told to end: send it to its successor"
 """The reason for rejecting a dispatch while the runner only finishes the executions that it has. Agents and later
 runners compare this text, so it can't change."""
 
-UNWRITABLE: Final = "can't be written"
+UNWRITABLE_REASON: Final = "can't be written"
 """Part of the reason for rejecting a dispatch that couldn't be written to the journal. Only this reason proves that the
 execution has never started."""
 
 _LENGTH_PREFIX_BYTES: Final = 4
 
 
-class Hello(msgspec.Struct, frozen=True, tag="hello", array_like=True):
+class RunnerHello(msgspec.Struct, frozen=True, tag="hello", array_like=True):
     """The agent's first message."""
 
     versions: tuple[int, ...]
 
 
-class Welcome(msgspec.Struct, frozen=True, tag="welcome", array_like=True):
+class RunnerWelcome(msgspec.Struct, frozen=True, tag="welcome", array_like=True):
     """Accepts a `RunnerHello`. `spool` is the id of the runner's data directory, and `executions` lists the executions
     that the agent has not acknowledged."""
 
@@ -68,53 +75,53 @@ class Incompatible(msgspec.Struct, frozen=True, tag="refused", array_like=True):
     reason: str
 
 
-class Start(msgspec.Struct, frozen=True, tag="start", array_like=True):
+class RunnerStart(msgspec.Struct, frozen=True, tag="start", array_like=True):
     """Starts executions. The reply comes once the dispatches (`orders`) are on the disk, and lists the rejected
     ones."""
 
     call: int
-    orders: list[Order]
+    orders: list[Dispatch]
 
 
-class Kill(msgspec.Struct, frozen=True, tag="kill", array_like=True):
+class RunnerKill(msgspec.Struct, frozen=True, tag="kill", array_like=True):
     """Stops an execution. `force` skips the grace period, but older runners ignore it. The reply's `done` says whether
     the execution was running."""
 
     call: int
-    key: Key
+    key: ExecutionKey
     force: bool = False
 
 
-class Ack(msgspec.Struct, frozen=True, tag="ack", array_like=True):
+class RunnerAck(msgspec.Struct, frozen=True, tag="ack", array_like=True):
     """Acknowledge these executions: their results and output are in the history, so the runner may delete them."""
 
     call: int
-    keys: list[Key]
+    keys: list[ExecutionKey]
 
 
-class Reply(msgspec.Struct, frozen=True, tag="reply", array_like=True):
+class RunnerReply(msgspec.Struct, frozen=True, tag="reply", array_like=True):
     """The response to the request with the same number in `call`."""
 
     call: int
-    rejected: list[tuple[Key, str]] = []
+    rejected: list[tuple[ExecutionKey, str]] = []
     done: bool = True
 
 
-class Events(msgspec.Struct, frozen=True, tag="events", array_like=True):
+class RunnerEvents(msgspec.Struct, frozen=True, tag="events", array_like=True):
     """Events of executions, oldest first."""
 
-    events: list[Started | Grown | Ended]
+    events: list[ExecutionStarted | OutputGrew | ExecutionEnded]
 
 
-FromAgent: TypeAlias = Hello | Start | Kill | Ack
-FromRunner: TypeAlias = Welcome | Incompatible | Reply | Events
+FromAgent: TypeAlias = RunnerHello | RunnerStart | RunnerKill | RunnerAck
+FromRunner: TypeAlias = RunnerWelcome | Incompatible | RunnerReply | RunnerEvents
 
 _encoder: Final = msgspec.msgpack.Encoder()
 
 
-def agree(peer_versions: tuple[int, ...]) -> int | None:
+def negotiate_version(peer_versions: tuple[int, ...]) -> int | None:
     """Return the highest protocol version that both sides support, or None."""
-    return max(set(VERSIONS) & set(peer_versions), default=None)
+    return max(set(SUPPORTED_VERSIONS) & set(peer_versions), default=None)
 
 
 class MessageSocket(asyncio.Protocol):
@@ -140,9 +147,9 @@ class MessageSocket(asyncio.Protocol):
         buffer = self._buffer
         buffer += data
         position = 0
-        while len(buffer) >= position + _LENGTH_PREFIX_BYTES and self.open:
+        while len(buffer) >= position + _LENGTH_PREFIX_BYTES and self.is_open:
             length = int.from_bytes(buffer[position : position + _LENGTH_PREFIX_BYTES], "big")
-            if length > LONGEST:
+            if length > MAX_MESSAGE_BYTES:
                 self._fail(f"announced a message of {length} bytes")
                 return
             end = position + _LENGTH_PREFIX_BYTES + length
@@ -164,11 +171,11 @@ class MessageSocket(asyncio.Protocol):
         self._on_closed(self)
 
     @property
-    def open(self) -> bool:
+    def is_open(self) -> bool:
         return self._transport is not None and not self._transport.is_closing()
 
     @property
-    def unsent(self) -> int:
+    def unsent_bytes(self) -> int:
         """Bytes that the other side has not read yet."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
@@ -177,8 +184,8 @@ class MessageSocket(asyncio.Protocol):
         if self._transport is None or self._transport.is_closing():
             return
         data = _encoder.encode(message)
-        if len(data) > LONGEST:
-            raise ValueError(f"the message has {len(data)} bytes, and at most {LONGEST} are allowed")
+        if len(data) > MAX_MESSAGE_BYTES:
+            raise ValueError(f"the message has {len(data)} bytes, and at most {MAX_MESSAGE_BYTES} are allowed")
         self._transport.write(len(data).to_bytes(_LENGTH_PREFIX_BYTES, "big") + data)
 
     def close(self) -> None:
@@ -206,28 +213,28 @@ class RunnerError(RuntimeError):
     """A runner can't be started or doesn't answer."""
 
 
-class Connection:
+class RunnerConnection:
     """A connection to a runner, made by `open`. Calls raise ConnectionError once the runner is gone."""
 
-    def __init__(self, slot: Slot) -> None:
+    def __init__(self, slot: RunnerSlot) -> None:
         self.slot = slot
-        self.spool = ""
+        self.spool_id = ""
         self.pid = 0
         """The runner's pid, or 0 if the runner is in another container, where signals can't reach it."""
-        self.known: tuple[ExecutionStatus, ...] = ()
+        self.initial_executions: tuple[ExecutionStatus, ...] = ()
         """The runner's unacknowledged executions when the connection was made."""
         self._loop = asyncio.get_running_loop()
         self._channel = MessageSocket(FromRunner, self._on_message, self._on_closed)
-        self._greeting: asyncio.Future[Welcome | Incompatible] = self._loop.create_future()
+        self._greeting: asyncio.Future[RunnerWelcome | Incompatible] = self._loop.create_future()
         # Events can arrive before `listen` is called, so they are buffered.
-        self._early_events: list[Started | Grown | Ended] = []
-        self._on_event: Callable[[Started | Grown | Ended], None] = self._early_events.append
+        self._early_events: list[ExecutionStarted | OutputGrew | ExecutionEnded] = []
+        self._on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None] = self._early_events.append
         self._on_lost: Callable[[], None] = lambda: None
-        self._calls: dict[int, asyncio.Future[Reply]] = {}
+        self._calls: dict[int, asyncio.Future[RunnerReply]] = {}
         self._call_ids = itertools.count(1)
 
     @classmethod
-    async def open(cls, slot: Slot) -> Connection:
+    async def open(cls, slot: RunnerSlot) -> RunnerConnection:
         """Connect to the runner that holds this slot. Raises: OSError if it doesn't answer; RunnerError if it rejects
         the connection."""
         connection = cls(slot)
@@ -237,26 +244,28 @@ class Connection:
         await connection._handshake()
         return connection
 
-    def listen(self, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]) -> None:
+    def listen(
+        self, on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None], on_lost: Callable[[], None]
+    ) -> None:
         """Call `on_event` for every event since the handshake, in order. Call `on_lost` once if the connection ends
         without `close`."""
         self._on_event, self._on_lost = on_event, on_lost
         for event in self._early_events:
             on_event(event)
-        if not self._channel.open:
+        if not self._channel.is_open:
             on_lost()
 
-    async def start(self, dispatches: Sequence[Order]) -> dict[Key, str]:
+    async def start(self, dispatches: Sequence[Dispatch]) -> dict[ExecutionKey, str]:
         """Start executions. Wait until the dispatches are on the disk, and return the reasons for the rejected keys."""
-        return dict((await self._call(Start(next(self._call_ids), list(dispatches)))).rejected)
+        return dict((await self._call(RunnerStart(next(self._call_ids), list(dispatches)))).rejected)
 
-    async def kill(self, key: Key, *, force: bool) -> bool:
+    async def kill(self, key: ExecutionKey, *, force: bool) -> bool:
         """End an execution. Returns whether it was running."""
-        return (await self._call(Kill(next(self._call_ids), key, force))).done
+        return (await self._call(RunnerKill(next(self._call_ids), key, force))).done
 
-    async def ack(self, keys: Sequence[Key]) -> None:
+    async def ack(self, keys: Sequence[ExecutionKey]) -> None:
         """Acknowledge executions. The runner then deletes their output."""
-        await self._call(Ack(next(self._call_ids), list(keys)))
+        await self._call(RunnerAck(next(self._call_ids), list(keys)))
 
     def close(self) -> None:
         """Disconnect. The runner and its executions continue."""
@@ -264,7 +273,7 @@ class Connection:
         self._channel.close()
 
     async def _handshake(self) -> None:
-        self._channel.send(Hello(VERSIONS))
+        self._channel.send(RunnerHello(SUPPORTED_VERSIONS))
         try:
             greeting = await asyncio.wait_for(self._greeting, _HANDSHAKE_TIMEOUT_SECONDS)
         except TimeoutError:
@@ -272,18 +281,18 @@ class Connection:
             raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
         if isinstance(greeting, Incompatible):
             raise RunnerError(greeting.reason)
-        self.spool, self.known = greeting.spool, tuple(greeting.executions)
+        self.spool_id, self.initial_executions = greeting.spool, tuple(greeting.executions)
 
     def _on_message(self, _channel: MessageSocket, message: object) -> None:
         match message:
-            case Events(events):
+            case RunnerEvents(events):
                 for event in events:
                     self._on_event(event)
-            case Reply(call):
+            case RunnerReply(call):
                 reply = self._calls.pop(call)
                 if not reply.cancelled():  # the caller no longer waits
                     reply.set_result(message)
-            case Welcome() | Incompatible():
+            case RunnerWelcome() | Incompatible():
                 self._greeting.set_result(message)
             case _:
                 raise AssertionError(message)
@@ -298,10 +307,10 @@ class Connection:
         self._calls.clear()
         self._on_lost()
 
-    async def _call(self, message: Start | Kill | Ack) -> Reply:
-        if not self._channel.open:
+    async def _call(self, message: RunnerStart | RunnerKill | RunnerAck) -> RunnerReply:
+        if not self._channel.is_open:
             raise ConnectionResetError("the runner is gone")
-        reply: asyncio.Future[Reply] = self._loop.create_future()
+        reply: asyncio.Future[RunnerReply] = self._loop.create_future()
         self._channel.send(message)
         self._calls[message.call] = reply
         return await reply

@@ -13,25 +13,25 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Started
-from dkronpy.runner.deaths import describe_exception, record_cause
-from dkronpy.runner.executions import Executions
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
+from dkronpy.runner.crash_report import describe_exception, record_cause
+from dkronpy.runner.executions import ExecutionManager
 from dkronpy.runner.protocol import (
-    TOLD_TO_END,
-    Ack,
-    Events,
+    SHUTTING_DOWN_REASON,
     FromAgent,
-    Hello,
     Incompatible,
-    Kill,
     MessageSocket,
-    Reply,
-    Start,
-    Welcome,
-    agree,
+    RunnerAck,
+    RunnerEvents,
+    RunnerHello,
+    RunnerKill,
+    RunnerReply,
+    RunnerStart,
+    RunnerWelcome,
+    negotiate_version,
 )
 from dkronpy.runner.spool import Spool
-from dkronpy.runner.takeover import Takeover
+from dkronpy.runner.takeover import RunnerTakeover
 
 log = logging.getLogger(__name__)
 
@@ -48,12 +48,12 @@ class Runner:
 
     After SIGTERM or SIGINT, the runner starts nothing new, and exits once every execution is acknowledged."""
 
-    def __init__(self, spool: Spool, takeover: Takeover, environment: Mapping[str, str]) -> None:
+    def __init__(self, spool: Spool, takeover: RunnerTakeover, environment: Mapping[str, str]) -> None:
         """The jobs' processes inherit `environment`. Raises: OSError."""
         self._spool = spool
         self._loop = asyncio.get_running_loop()
         self._agents: set[MessageSocket] = set()
-        self._events: list[Started | Grown | Ended] = []
+        self._events: list[ExecutionStarted | OutputGrew | ExecutionEnded] = []
         self._flush_timer: asyncio.TimerHandle | None = None
         self._flushed_at = 0.0
         self._start_tasks: set[asyncio.Task[None]] = set()
@@ -65,7 +65,7 @@ class Runner:
         self._done = asyncio.Event()
         self._idle_timer = self._loop.call_later(_FIRST_AGENT_TIMEOUT_SECONDS, self._exit_if_idle)
         self._loop.set_exception_handler(self._on_failure)
-        self._executions = Executions(spool, takeover, self._emit, environment)
+        self._executions = ExecutionManager(spool, takeover, self._emit, environment)
 
     async def listen(self) -> None:
         """Start to accept connections. Raises: OSError."""
@@ -94,51 +94,51 @@ class Runner:
         await self._executions.close()
         for agent in self._agents:
             agent.close()
-        self._slot.leave()
-        if self._executions.idle:  # otherwise the next runner takes over the processes and their output
+        self._slot.unlock()
+        if self._executions.is_idle:  # otherwise the next runner takes over the processes and their output
             for signum in (signal.SIGTERM, signal.SIGINT):
                 self._loop.remove_signal_handler(signum)
-            await self._executions.discard()
+            await self._executions.discard_leftover_output()
         log.info("runner %d ends", os.getpid())
 
     def _on_message(self, agent: MessageSocket, message: object) -> None:
         match message:
-            case Hello():
+            case RunnerHello():
                 self._welcome(agent, message)
             case _ if agent not in self._agents:
                 log.warning("disconnected an agent: its first message was not a hello")
                 agent.abort()
-            case Start():
+            case RunnerStart():
                 task = self._loop.create_task(self._start(agent, message))
                 self._start_tasks.add(task)
                 task.add_done_callback(self._on_start_done)
-            case Kill():
-                agent.send(Reply(message.call, done=self._executions.kill(message.key, force=message.force)))
-            case Ack():
+            case RunnerKill():
+                agent.send(RunnerReply(message.call, done=self._executions.kill(message.key, force=message.force)))
+            case RunnerAck():
                 self._executions.ack(message.keys)
-                agent.send(Reply(message.call))
+                agent.send(RunnerReply(message.call))
                 self._exit_if_idle()
             case _:
                 raise AssertionError(message)
 
-    def _welcome(self, agent: MessageSocket, hello: Hello) -> None:
-        version = agree(hello.versions)
+    def _welcome(self, agent: MessageSocket, hello: RunnerHello) -> None:
+        version = negotiate_version(hello.versions)
         if version is None:
             agent.send(Incompatible(f"this runner supports none of the protocol versions {hello.versions}"))
             agent.close()
             return
         # The welcome already reflects the pending events, so the new agent must not get them again.
         self._flush()
-        agent.send(Welcome(version, self._spool.id, os.getpid(), _limit_output(self._executions.status())))
+        agent.send(RunnerWelcome(version, self._spool.id, os.getpid(), _limit_output(self._executions.list_statuses())))
         self._agents.add(agent)
         self._idle_timer.cancel()
 
-    async def _start(self, agent: MessageSocket, message: Start) -> None:
+    async def _start(self, agent: MessageSocket, message: RunnerStart) -> None:
         if self._shutting_down:
-            rejected = [(dispatch.key, TOLD_TO_END) for dispatch in message.orders]
+            rejected = [(dispatch.key, SHUTTING_DOWN_REASON) for dispatch in message.orders]
         else:
             rejected = await self._executions.start(message.orders)
-        agent.send(Reply(message.call, rejected))
+        agent.send(RunnerReply(message.call, rejected))
 
     def _on_start_done(self, task: asyncio.Task[None]) -> None:
         self._start_tasks.discard(task)
@@ -154,19 +154,19 @@ class Runner:
         if "handle" in context and not self.failed:
             self.failed = True
             self._done.set()
-            record_cause(self._spool.path, describe_exception(context["exception"], self._executions.without_secrets))
+            record_cause(self._spool.path, describe_exception(context["exception"], self._executions.mask_secrets))
 
     def _on_closed(self, agent: MessageSocket) -> None:
         if agent in self._agents:
             self._agents.remove(agent)
             self._exit_if_idle()
 
-    def _emit(self, event: Started | Grown | Ended) -> None:
+    def _emit(self, event: ExecutionStarted | OutputGrew | ExecutionEnded) -> None:
         """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
         self._events.append(event)
         now = self._loop.time()
         due = now + _MAX_EVENT_DELAY_SECONDS
-        if isinstance(event, Ended):
+        if isinstance(event, ExecutionEnded):
             due = max(now, self._flushed_at + _MAX_RESULT_DELAY_SECONDS)
         if self._flush_timer is None or due < self._flush_timer.when():
             if self._flush_timer is not None:
@@ -183,11 +183,11 @@ class Runner:
         if not events:
             return
         # The journal comes first, so that the next runner knows everything that an agent has seen.
-        self._executions.save()
+        self._executions.flush_journal()
         for agent in list(self._agents):
-            agent.send(Events(events))
-            if agent.unsent > _MAX_UNREAD_BYTES:
-                log.warning("disconnected an agent: it left %d bytes unread", agent.unsent)
+            agent.send(RunnerEvents(events))
+            if agent.unsent_bytes > _MAX_UNREAD_BYTES:
+                log.warning("disconnected an agent: it left %d bytes unread", agent.unsent_bytes)
                 agent.abort()
 
     def _begin_shutdown(self) -> None:
@@ -196,7 +196,7 @@ class Runner:
 
     def _exit_if_idle(self) -> None:
         self._idle_timer.cancel()
-        if self._executions.idle and not self._start_tasks and (self._shutting_down or not self._agents):
+        if self._executions.is_idle and not self._start_tasks and (self._shutting_down or not self._agents):
             self._done.set()
         elif not self._agents:
             self._idle_timer = self._loop.call_later(_SPOOL_CHECK_INTERVAL_SECONDS, self._check_spool)

@@ -15,23 +15,23 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.http import HttpConfig
-from dkronpy.core.options.options import ConfigError, http_url
+from dkronpy.core.options.options import ExecutorConfigError, validate_http_url
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.values.environment import filled, is_url_with_secrets, secrets_in
-from dkronpy.util.net.requests import as_written
+from dkronpy.core.values.environment import fill_placeholders, find_secret_names, is_url_with_secrets
+from dkronpy.util.net.requests import verbatim_url
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
 
-SHORTEST: Final = 4
+MIN_MASKED_CHARS: Final = 4
 _REPLACEMENT_BYTES: Final = b"***"
 _JSON_SCALAR_PATTERN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[^"\[\]{}:,]+')
 """Matches a string, a number, true, false or null in compact JSON."""
 
 
-class Mask:
+class SecretMask:
     """Hides each line of the secrets, and their base64, which may be part of a longer text such as `user:password`.
 
     What could be the beginning of a secret is held back until more output comes."""
@@ -57,22 +57,22 @@ class Mask:
         self._pending, self._masked_prefix = data[end:], max(position - end, 0)
         return b"".join(parts)
 
-    def text(self, text: str) -> str:
+    def mask_text(self, text: str) -> str:
         """Return a whole text without the secrets."""
-        masked = Mask(())
+        masked = SecretMask(())
         masked._needles = self._needles
         return masked.feed(text.encode(errors="replace"), last=True).decode(errors="replace")
 
-    def json(self, data: str) -> str:
+    def mask_json(self, data: str) -> str:
         """Return compact JSON without the secrets, which may also be numbers or have escaped characters."""
 
         def mask_scalar(match: re.Match[str]) -> str:
             text = msgspec.json.decode(match[0], type=str) if match[0].startswith('"') else match[0]
-            masked = self.text(text)
+            masked = self.mask_text(text)
             return match[0] if masked == text else msgspec.json.encode(masked).decode()
 
         result = _JSON_SCALAR_PATTERN.sub(mask_scalar, data)
-        return result if self.text(result) == result else '"***"'  # a secret may be JSON itself
+        return result if self.mask_text(result) == result else '"***"'  # a secret may be JSON itself
 
     def _find_secrets(self, data: bytes) -> list[tuple[int, int]]:
         """Return the sorted (start, end) offsets of the secrets in `data`. They may overlap."""
@@ -95,7 +95,7 @@ class Mask:
         return first
 
 
-class Silence(Mask):
+class HideAllMask(SecretMask):
     """Hides all output. A runner uses it for an execution of a dead runner whose secrets it can't decrypt."""
 
     def __init__(self) -> None:
@@ -104,24 +104,24 @@ class Silence(Mask):
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
         return b""
 
-    def text(self, text: str) -> str:
+    def mask_text(self, text: str) -> str:
         return ""
 
-    def json(self, data: str) -> str:
+    def mask_json(self, data: str) -> str:
         return ""
 
 
 def _iter_encodings(secret: str) -> Iterator[bytes]:
     """Yield the texts that reveal a secret."""
-    if len(secret) < SHORTEST:
+    if len(secret) < MIN_MASKED_CHARS:
         return
     for line in secret.splitlines():
-        if len(line.strip()) >= SHORTEST:
+        if len(line.strip()) >= MIN_MASKED_CHARS:
             yield line.strip().encode()
     if secret.lstrip().startswith(("{", "[")):
         with suppress(msgspec.DecodeError):  # data that a job returns is stored as compact JSON
             compact = msgspec.json.encode(msgspec.json.decode(secret))
-            if len(compact) >= SHORTEST:
+            if len(compact) >= MIN_MASKED_CHARS:
                 yield compact
     data = secret.encode()
     for prefix_bytes in range(3):  # the bytes before the secret shift its base64 by 0, 2 or 4 bits
@@ -138,71 +138,77 @@ _URL_SAFE_BASE64_TABLE: Final = bytes.maketrans(b"+/", b"-_")
 # ---- Gives secrets to an execution. After a crash, the next runner must mask them, too. So the runner's journal holds
 # them encrypted, with a key that only the execution's processes have, in an environment variable.
 
-KEY: Final = "DKRON_RUN_KEY"
+KEY_VARIABLE: Final = "DKRON_RUN_KEY"
 _LOGIN_OR_VALUE_PATTERN: Final = re.compile(r"://[^/?#]*@|=\{\{[^{}]*\}\}")
 _Config: TypeAlias = ShellConfig | HttpConfig | HostedConfig
 
 
-def with_secrets(dispatch: Order, config: _Config) -> tuple[Order, _Config]:
+def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Config]:
     """Return the dispatch and its configuration with the secrets filled in. An executor that runs in its own process
     fills them in itself. The returned dispatch's `secrets` hold every text to mask. Raises ConfigError."""
-    if missing := dispatch.named_secrets - dispatch.secrets.keys():
+    if missing := dispatch.secret_names - dispatch.secrets.keys():
         names = ", ".join(sorted(missing))
-        raise ConfigError([("secrets", f"the leader has not sent {names}: its version is too old, so upgrade it")])
+        raise ExecutorConfigError(
+            [("secrets", f"the leader has not sent {names}: its version is too old, so upgrade it")]
+        )
     if not dispatch.secrets or isinstance(config, HostedConfig):
         return dispatch, config
     secrets = dispatch.secrets
-    overrides = {name: filled(text, secrets) for name, text in dispatch.overrides.items()}
+    overrides = {name: fill_placeholders(text, secrets) for name, text in dispatch.overrides.items()}
     dispatch = msgspec.structs.replace(dispatch, overrides=overrides)
     if isinstance(config, ShellConfig):
-        env = {name: filled(text, secrets) for name, text in config.env.items()}
+        env = {name: fill_placeholders(text, secrets) for name, text in config.env.items()}
         return dispatch, msgspec.structs.replace(config, env=env)
-    headers = tuple((name, filled(text, secrets)) for name, text in config.headers)
-    config = msgspec.structs.replace(config, headers=headers, body=filled(config.body, secrets))
+    headers = tuple((name, fill_placeholders(text, secrets)) for name, text in config.headers)
+    config = msgspec.structs.replace(config, headers=headers, body=fill_placeholders(config.body, secrets))
     if not is_url_with_secrets(config.url):
         return dispatch, config
     url, forms = _fill_url(config.url, secrets)
     # The encoded forms must be masked too, so they are added as secrets with made-up names.
     encoded = {f"({index})": form for index, form in enumerate(forms)}
     dispatch = msgspec.structs.replace(dispatch, secrets=secrets | encoded)
-    return dispatch, msgspec.structs.replace(config, url=url, written_url=config.url)
+    return dispatch, msgspec.structs.replace(config, url=url, display_url=config.url)
 
 
 def _fill_url(template: str, secrets: Mapping[str, str]) -> tuple[str, list[str]]:
     """Return the URL with the values of its secrets, and the forms in which a server may send them back. In the login
     and after `=`, a value is escaped; elsewhere it may be several parts of the URL. Raises ConfigError."""
-    values = {name: secrets[name].strip() for name in secrets_in(template)}
+    values = {name: secrets[name].strip() for name in find_secret_names(template)}
     escaped = {name: quote(value, safe=":") for name, value in values.items()}
-    url = filled(_LOGIN_OR_VALUE_PATTERN.sub(lambda part: filled(part[0], escaped), template), values)
+    url = fill_placeholders(
+        _LOGIN_OR_VALUE_PATTERN.sub(lambda part: fill_placeholders(part[0], escaped), template), values
+    )
     try:
         forms = [form for value in values.values() for form in _list_url_forms(value)]
-        return http_url(url), [*escaped.values(), *forms]
+        return validate_http_url(url), [*escaped.values(), *forms]
     except ValueError:  # its message has the URL
         fix = " or ".join(f"dkron secret set {name}" for name in values)
-        raise ConfigError([("executor_config.url", f"is not a URL with its secrets: correct it with {fix}")]) from None
+        raise ExecutorConfigError(
+            [("executor_config.url", f"is not a URL with its secrets: correct it with {fix}")]
+        ) from None
 
 
 def _list_url_forms(secret: str) -> tuple[str, ...]:
     """Return the forms that a secret takes in a request's path and query. If the secret is a whole URL, return its
     path, query and password. Raises ValueError."""
     if not secret.lower().startswith(("http://", "https://")):
-        return (as_written(f"http://host/{secret}").raw_path_qs[1:],)
-    url = as_written(secret)
+        return (verbatim_url(f"http://host/{secret}").raw_path_qs[1:],)
+    url = verbatim_url(secret)
     return url.raw_path_qs, url.raw_path, url.raw_query_string, url.password or ""
 
 
-def lock(secrets: Sequence[str]) -> tuple[bytes, str]:
+def encrypt_secrets(secrets: Sequence[str]) -> tuple[bytes, str]:
     """Encrypt secrets with a new key, and return (the ciphertext, the key)."""
     key = os.urandom(32).hex()
     return _xor_keystream(msgspec.json.encode(secrets), key), key
 
 
-def unlocked(ciphertext: bytes, key: str | None) -> Mask | None:
+def restore_mask(ciphertext: bytes, key: str | None) -> SecretMask | None:
     """Decrypt secrets, and return the mask that hides them. Return None if the key is missing or wrong."""
     if key is None:
         return None
     try:
-        return Mask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
+        return SecretMask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
 

@@ -16,24 +16,24 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.values.times import epoch_text
+from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.core.values.units import TimeNs
 from dkronpy.runner import command
-from dkronpy.runner.child import ROOT, module_command
+from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.command import NotStartedError
-from dkronpy.runner.deaths import describe_exception
-from dkronpy.runner.directories import Directories
+from dkronpy.runner.crash_report import describe_exception
+from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.secret_values import KEY
+from dkronpy.runner.secret_values import KEY_VARIABLE
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.system import process
-from dkronpy.runner.system.libc import memory_file
-from dkronpy.runner.system.mounts import Mounts, leads_to
-from dkronpy.runner.system.users import Login
+from dkronpy.runner.system.libc import create_memory_file
+from dkronpy.runner.system.mounts import Mounts, touches_drive
+from dkronpy.runner.system.users import JobUser
 
 # ---- The environment variables of a job's process.
 #
@@ -41,8 +41,8 @@ from dkronpy.runner.system.users import Login
 # leader's and the cluster's variables (the dispatch's `env`), the job, the trigger.
 
 
-def environment(
-    config: ShellConfig, dispatch: Order, inherited: Mapping[str, str], identity: Mapping[str, str], now: TimeNs
+def build_environment(
+    config: ShellConfig, dispatch: Dispatch, inherited: Mapping[str, str], identity: Mapping[str, str], now: TimeNs
 ) -> dict[str, str]:
     """Return the environment of an execution that starts `now`. `identity` has the variables of its user."""
     base = {"PATH": inherited.get("PATH") or "/usr/bin:/bin"} if config.clean_env else inherited
@@ -50,29 +50,31 @@ def environment(
         **base,
         **identity,
         "PWD": config.cwd or "/",
-        "START_TIME": epoch_text(now),
-        **given(config, dispatch),
+        "START_TIME": format_epoch_seconds(now),
+        **merge_job_variables(config, dispatch),
     }
 
 
-def given(config: ShellConfig, dispatch: Order) -> dict[str, str]:
+def merge_job_variables(config: ShellConfig, dispatch: Dispatch) -> dict[str, str]:
     """Return the variables that the servers, the job and the trigger set."""
     return {**dispatch.env, **config.env, **dispatch.overrides}
 
 
-def arguments(config: ShellConfig, dispatch: Order) -> tuple[str, ...]:
+def build_argv(config: ShellConfig, dispatch: Dispatch) -> tuple[str, ...]:
     """Return the command and its arguments."""
     if not config.append_run:
         return config.argv
     return (*config.argv, job_name(dispatch), execution_id(dispatch.group, dispatch.attempt, dispatch.node))
 
 
-def job_name(dispatch: Order) -> str:
+def job_name(dispatch: Dispatch) -> str:
     """Return the name that the job's process sees. A job from the scheduler dsari keeps its original name."""
     return dispatch.env.get("JOB_NAME", dispatch.job)
 
 
-def of_directory(config: ShellConfig, dispatch: Order, directory: Path, data_dir: Path) -> dict[str, str]:
+def build_directory_variables(
+    config: ShellConfig, dispatch: Dispatch, directory: Path, data_dir: Path
+) -> dict[str, str]:
     """Return the variables of an execution with its own directory."""
     variables = {
         "CI": "true",
@@ -102,7 +104,7 @@ _SCRIPT_COMMAND: Final = (sys.executable, "-I", "-S", "-X", "utf8", command.__fi
 _SHEBANG_PATTERN: Final = re.compile(rb"#![ \t]*(\S+)")
 
 
-def inherited(environment: Mapping[str, str]) -> dict[str, str]:
+def strip_own_settings(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the runner's environment without the product's own settings, which may contain secrets."""
     return {name: value for name, value in environment.items() if not name.startswith(_SETTING_PREFIXES)}
 
@@ -110,35 +112,35 @@ def inherited(environment: Mapping[str, str]) -> dict[str, str]:
 class Launcher:
     """Starts commands. `base` is the environment that all jobs on this node inherit."""
 
-    def __init__(self, base: Mapping[str, str], directories: Directories) -> None:
+    def __init__(self, base: Mapping[str, str], directories: RunDirectories) -> None:
         """Raises: OSError."""
         self._base_env = base
         self._directories = directories
         self._mounts = Mounts()
 
     def launch(
-        self, config: ShellConfig, dispatch: Order, login: Login, mark: str, output: SpoolOutput
-    ) -> process.Child:
+        self, config: ShellConfig, dispatch: Dispatch, login: JobUser, mark: str, output: SpoolOutput
+    ) -> process.SpawnedChild:
         """Start the command, with `mark` in its environment to identify its processes. Raises NotStartedError."""
-        env = environment(config, dispatch, self._base_env, login.variables, time.time_ns())
+        env = build_environment(config, dispatch, self._base_env, login.variables, time.time_ns())
         cwd = config.cwd
         preferred = ""
         if config.run_dir:
             directory = self._make_directory(dispatch, login.account, output if config.output_file else None)
-            variables = given(config, dispatch)
-            env |= of_directory(config, dispatch, directory, self._directories.data_dir) | variables
+            variables = merge_job_variables(config, dispatch)
+            env |= build_directory_variables(config, dispatch, directory, self._directories.data_dir) | variables
             if not cwd:
                 cwd, preferred = str(directory), variables.get("PWD", "")
             env["PWD"] = cwd
-        env[process.MARK] = mark
-        start = _SpawnRequest(arguments(config, dispatch), env, cwd, preferred, config.payload, login.account)
+        env[process.MARK_VARIABLE] = mark
+        start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account)
         may_hang = _may_hang(start, self._mounts.network_drives())
         if login.account is None or not os.geteuid():
             return _spawn_via_script(start, self._base_env) if may_hang else _spawn_directly(start)
         # A runner that isn't root may lack access to the user's files, so the child finds its directory and program.
         try:
             if not config.cwd:  # except for the run's directory, which the user can't reach by its path
-                command.enter(cwd, "", env)
+                command.change_directory(cwd, "", env)
                 start = start._replace(cwd="")
             if may_hang:
                 return _spawn_via_script(start._replace(account=None), self._base_env, login.account)
@@ -146,16 +148,18 @@ class Launcher:
         finally:
             os.chdir("/")
 
-    def _make_directory(self, dispatch: Order, account: process.Account | None, output: SpoolOutput | None) -> Path:
+    def _make_directory(
+        self, dispatch: Dispatch, account: process.UnixAccount | None, output: SpoolOutput | None
+    ) -> Path:
         """Create the run's directory, with a copy of the `output` if that is given. Raises NotStartedError."""
         try:
-            directory = self._directories.make(dispatch.key)
+            directory = self._directories.create(dispatch.key)
             if output is not None:
                 output.copy_to(directory)
                 if output.copy is not None:
-                    output.copy.lease()
+                    output.copy.acquire_lease()
             if account is not None:
-                self._directories.give(dispatch.key, account.uid, account.gid)
+                self._directories.change_owner(dispatch.key, account.uid, account.gid)
         except OSError as error:
             raise NotStartedError(f"run_dir: can't create {error.filename}: {error.strerror}") from error
         return directory
@@ -170,7 +174,7 @@ class _SpawnRequest(NamedTuple):
     preferred: str
     """A working directory that replaces `cwd` if it exists."""
     payload: bytes | None
-    account: process.Account | None
+    account: process.UnixAccount | None
 
 
 def _open_input(payload: bytes | None) -> int:
@@ -178,7 +182,7 @@ def _open_input(payload: bytes | None) -> int:
     try:
         if payload is None:
             return os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-        fd = memory_file("payload")
+        fd = create_memory_file("payload")
         with open(fd, "wb", closefd=False) as file:
             file.write(payload)
         os.lseek(fd, 0, os.SEEK_SET)
@@ -187,34 +191,38 @@ def _open_input(payload: bytes | None) -> int:
     return fd
 
 
-def _spawn_directly(start: _SpawnRequest) -> process.Child:
+def _spawn_directly(start: _SpawnRequest) -> process.SpawnedChild:
     stdin = _open_input(start.payload)
     try:
-        command.enter(start.cwd, start.preferred, start.env)  # the new process inherits the runner's directory
-        return process.spawn(command.locate(start.argv[0], start.env), start.argv, start.env, stdin, start.account)
+        command.change_directory(
+            start.cwd, start.preferred, start.env
+        )  # the new process inherits the runner's directory
+        return process.spawn(
+            command.find_program(start.argv[0], start.env), start.argv, start.env, stdin, start.account
+        )
     except (OSError, ValueError, subprocess.SubprocessError) as error:
-        raise command.explain(error, start.argv[0]) from error
+        raise command.explain_start_error(error, start.argv[0]) from error
     finally:
         os.close(stdin)
         os.chdir("/")
 
 
-def _spawn_as_user(start: _SpawnRequest) -> process.Child:
+def _spawn_as_user(start: _SpawnRequest) -> process.SpawnedChild:
     """Fork, and let the child find its directory and program as the job's user. Popen hides the exceptions of the
     child, so the child writes the reason for a failure to an in-memory file."""
 
     def become_command() -> None:
         try:
-            command.enter(start.cwd, start.preferred, start.env)
-            os.execve(command.locate(start.argv[0], start.env), start.argv, start.env)
+            command.change_directory(start.cwd, start.preferred, start.env)
+            os.execve(command.find_program(start.argv[0], start.env), start.argv, start.env)
         except (NotStartedError, OSError, ValueError) as error:
-            failure = error if isinstance(error, NotStartedError) else command.explain(error, start.argv[0])
+            failure = error if isinstance(error, NotStartedError) else command.explain_start_error(error, start.argv[0])
             os.pwrite(reason.fileno(), marshal.dumps((str(failure), failure.exit_code)), 0)
             raise
 
     stdin = _open_input(start.payload)
     try:
-        with open(memory_file("reason"), "rb") as reason:
+        with open(create_memory_file("reason"), "rb") as reason:
             try:
                 return process.spawn(start.argv[0], start.argv, start.env, stdin, start.account, become_command)
             except subprocess.SubprocessError as error:
@@ -222,17 +230,17 @@ def _spawn_as_user(start: _SpawnRequest) -> process.Child:
                     raise NotStartedError(*marshal.loads(written)) from error
                 raise
     except (OSError, ValueError, subprocess.SubprocessError) as error:
-        raise command.explain(error, start.argv[0]) from error
+        raise command.explain_start_error(error, start.argv[0]) from error
     finally:
         os.close(stdin)
 
 
 def _spawn_via_script(
-    start: _SpawnRequest, base: Mapping[str, str], account: process.Account | None = None
-) -> process.Child:
+    start: _SpawnRequest, base: Mapping[str, str], account: process.UnixAccount | None = None
+) -> process.SpawnedChild:
     """Start the command through the script in `command.py`, as `account`. The job's variables could disturb Python, so
     the script's own environment only gets the two that a later runner needs to adopt the process."""
-    env = {**base, **{name: start.env[name] for name in (process.MARK, KEY) if name in start.env}}
+    env = {**base, **{name: start.env[name] for name in (process.MARK_VARIABLE, KEY_VARIABLE) if name in start.env}}
     stdin = _open_input(marshal.dumps((*start[:-1], tuple(start.account or ()))))
     try:
         return process.spawn(sys.executable, _SCRIPT_COMMAND, env, stdin, account)
@@ -246,17 +254,17 @@ def _may_hang(start: _SpawnRequest, drives: Set[str]) -> bool:
     """Whether the start needs a network drive: for its directory, the search for its program, or its interpreter."""
     if not drives:
         return False
-    if leads_to(drives, start.preferred) or leads_to(drives, start.cwd):
+    if touches_drive(drives, start.preferred) or touches_drive(drives, start.cwd):
         return True
     cwd = start.preferred if os.path.isdir(start.preferred) else start.cwd
-    for candidate in command.places(start.argv[0], start.env):
-        if leads_to(drives, path := os.path.join("/", cwd, candidate)):
+    for candidate in command.list_candidate_paths(start.argv[0], start.env):
+        if touches_drive(drives, path := os.path.join("/", cwd, candidate)):
             return True
         with suppress(OSError, ValueError):  # the start itself says what is wrong
             if command.is_program(path):
                 with open(path, "rb", buffering=0) as file:
                     line = _SHEBANG_PATTERN.match(file.read(256))
-                return line is not None and leads_to(drives, os.path.join(cwd, os.fsdecode(line[1])))
+                return line is not None and touches_drive(drives, os.path.join(cwd, os.fsdecode(line[1])))
     return False
 
 
@@ -267,7 +275,7 @@ _ECHO_COMMAND: Final = (sys.executable, "-S", "-c", "import posix; posix.write(1
 _TEST_PAYLOAD: Final = b"started"
 
 
-def prove_start(base: Mapping[str, str]) -> None:
+def run_self_test(base: Mapping[str, str]) -> None:
     """Start a test process in the same way as a job with input, and check its output. Raises RunnerError."""
     try:
         child = _spawn_directly(_SpawnRequest(_ECHO_COMMAND, dict(base), "", "", _TEST_PAYLOAD, None))
@@ -293,12 +301,12 @@ def _self_test_error(reason: str) -> RunnerError:
 # ---- Executors that have a process of their own: how the runner starts it.
 
 
-def as_command(dispatch: Order, config: HostedConfig) -> tuple[Order, ShellConfig]:
+def build_executor_command(dispatch: Dispatch, config: HostedConfig) -> tuple[Dispatch, ShellConfig]:
     """Return the dispatch and the command that run an executor's process. The executor reads the original dispatch from
     standard input, because the job's variables are meant for the container or remote command that it starts."""
     shell = ShellConfig(
         argv=module_command("dkronpy.executors", dispatch.executor),
-        cwd=str(ROOT),
+        cwd=str(PACKAGE_ROOT),
         payload=msgspec.msgpack.encode(dispatch),
         timeout=config.timeout,
         grace=config.grace,

@@ -20,7 +20,7 @@ from typing import Final
 _EXTRA_SLOTS_DIRECTORY: Final = "slots"
 
 
-class Slot:
+class RunnerSlot:
     """One runner's directory. `name` is its path within the spool."""
 
     def __init__(self, spool: Path, name: str) -> None:
@@ -30,7 +30,7 @@ class Slot:
         self.socket = self.path / "runner.sock"
         self._lock_fd = -1
 
-    def take(self) -> bool:
+    def try_lock(self) -> bool:
         """Lock the slot until `unlock` or the end of this process, and return whether it was free. Raises OSError."""
         lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -41,7 +41,7 @@ class Slot:
         self._lock_fd = lock
         return True
 
-    def leave(self) -> None:
+    def unlock(self) -> None:
         os.close(self._lock_fd)
 
     @contextmanager
@@ -54,18 +54,18 @@ class Slot:
             os.close(directory)
 
 
-def slots(spool: Path) -> list[Slot]:
+def list_slots(spool: Path) -> list[RunnerSlot]:
     """Return all slots, in a fixed order."""
     numbers: list[int] = []
     with suppress(FileNotFoundError):
         numbers = sorted(map(int, os.listdir(spool / _EXTRA_SLOTS_DIRECTORY)))
-    return [Slot(spool, "."), *(Slot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{number}") for number in numbers)]
+    return [RunnerSlot(spool, "."), *(RunnerSlot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{number}") for number in numbers)]
 
 
-def add(spool: Path) -> Slot:
+def create_slot(spool: Path) -> RunnerSlot:
     """Create another slot and lock it. Raises: OSError."""
-    slot = Slot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{len(slots(spool))}")
+    slot = RunnerSlot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{len(list_slots(spool))}")
     for directory in (slot.path.parent, slot.path):
         directory.mkdir(mode=0o700, exist_ok=True)
-    slot.take()
+    slot.try_lock()
     return slot

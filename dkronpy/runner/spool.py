@@ -17,11 +17,11 @@ import msgspec
 
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.directories import OutputFile
-from dkronpy.runner.secret_values import Mask
-from dkronpy.runner.slots import slots
+from dkronpy.runner.secret_values import SecretMask
+from dkronpy.runner.slots import list_slots
 
 if TYPE_CHECKING:
-    from dkronpy.core.model.nodes.order import Key
+    from dkronpy.core.model.nodes.messages import ExecutionKey
 
 log = logging.getLogger(__name__)
 
@@ -60,15 +60,15 @@ def sync_directory(path: Path) -> None:
 #
 # An execution's output is split into files, its *segments*. The oldest segments are deleted.
 
-CAP: Final = 1 << 20
+SEGMENT_BYTES: Final = 1 << 20
 
-FILES: Final = 2
+MAX_SEGMENTS: Final = 2
 """The most segments of one output. With two, the spool always has the newest `SEGMENT_BYTES`."""
 
-FILES_PROCESSED: Final = 65
+MAX_SEGMENTS_WITH_PROCESSORS: Final = 65
 """The limit for a job with processors, which forward all output. The leader may lag this far before they miss any."""
 
-INLINE: Final = 8 << 10
+MAX_INLINE_BYTES: Final = 8 << 10
 """The most bytes of output that a result carries with it."""
 
 _MAX_DRAIN_BYTES: Final = 256 << 10  # After this much, the other executions get a turn.
@@ -76,7 +76,7 @@ _SPLICE_UNSUPPORTED_ERRNOS: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno
 """How a file system, a kernel or a seccomp filter refuses `splice`."""
 
 
-def spool_name(key: Key) -> str:
+def spool_name(key: ExecutionKey) -> str:
     """Return an execution's name in the spool and the journal: a hash of its key, 32 hex digits."""
     return hashlib.blake2b(msgspec.msgpack.encode(key), digest_size=16).hexdigest()
 
@@ -97,22 +97,24 @@ class Spool:
             directory.chmod(0o700)
         self.id = self._load_or_create_id()
 
-    def outputs(self) -> list[str]:
+    def list_outputs(self) -> list[str]:
         """Return the names of the executions that have output."""
         return os.listdir(self.path / "out")
 
-    def output(self, name: str, *, processed: bool = False) -> SpoolOutput:
+    def create_output(self, name: str, *, processed: bool = False) -> SpoolOutput:
         """Return the output of a new execution."""
-        return SpoolOutput(output_directory(self.path, name), files=FILES_PROCESSED if processed else FILES)
+        return SpoolOutput(
+            output_directory(self.path, name), max_segments=MAX_SEGMENTS_WITH_PROCESSORS if processed else MAX_SEGMENTS
+        )
 
-    def resume(self, name: str) -> SpoolOutput:
+    def resume_output(self, name: str) -> SpoolOutput:
         """Return the output of an execution that another runner started."""
         return SpoolOutput.resume(output_directory(self.path, name))
 
     def _load_or_create_id(self) -> str:
         path = self.path / "id"
         # Without a journal, the spool no longer knows what has started, so it must not keep its id.
-        if path.exists() and any(slot.journal.exists() for slot in slots(self.path)):
+        if path.exists() and any(slot.journal.exists() for slot in list_slots(self.path)):
             stored = path.read_bytes().strip()
             if stored.isalnum():
                 return stored.decode()
@@ -122,7 +124,7 @@ class Spool:
         return spool_id
 
 
-def note_line(text: str) -> bytes:
+def format_note(text: str) -> bytes:
     """Return a line that dkron itself adds to the output of a job."""
     return f"dkron: {text}\n".encode(errors="replace")
 
@@ -130,10 +132,12 @@ def note_line(text: str) -> bytes:
 class SpoolOutput:
     """The output of one execution, while it is written. Creates its files with the first byte."""
 
-    def __init__(self, directory: Path | str, cap: int = CAP, files: int = FILES) -> None:
+    def __init__(
+        self, directory: Path | str, segment_bytes: int = SEGMENT_BYTES, max_segments: int = MAX_SEGMENTS
+    ) -> None:
         self._directory = str(directory)
-        self._max_segments = files
-        self._segment_bytes = cap
+        self._max_segments = max_segments
+        self._segment_bytes = segment_bytes
         self._fd = -1
         self._segment_start = 0
         self._hash = hashlib.sha256()
@@ -143,21 +147,21 @@ class SpoolOutput:
         self._marks: OutputMarks | None = OutputMarks()
         self.size = 0
         """Bytes written in total."""
-        self.end = b""
-        """The last `INLINE` bytes, also if the disk had no room for them."""
-        self.cut = ""
+        self.tail = b""
+        """The last `MAX_INLINE_BYTES` bytes, also if the disk had no room for them."""
+        self.write_error = ""
         """The message that says why some output could not be written, or ""."""
         self._segments: list[int] = []
         self.copy: OutputFile | None = None
         """The file in the run's directory that has the output, too."""
-        self.mask: Mask | None = None
+        self.mask: SecretMask | None = None
         """Hides the execution's secrets. None if it has none."""
 
     @classmethod
-    def resume(cls, directory: Path | str, cap: int = CAP) -> SpoolOutput:
+    def resume(cls, directory: Path | str, segment_bytes: int = SEGMENT_BYTES) -> SpoolOutput:
         """Continue an output that another runner began. It may keep as many segments as it has now."""
-        existing = segments(directory)
-        output = cls(directory, cap, max(len(existing), FILES))
+        existing = list_segments(directory)
+        output = cls(directory, segment_bytes, max(len(existing), MAX_SEGMENTS))
         output._segments = existing
         output._marks = None
         if output._segments:
@@ -165,9 +169,9 @@ class SpoolOutput:
         return output
 
     @property
-    def head(self) -> bytes:
-        """The whole output if it is at most `INLINE` bytes long, otherwise empty."""
-        return self.end if len(self.end) == self.size else b""
+    def inline_data(self) -> bytes:
+        """The whole output if it is at most `MAX_INLINE_BYTES` bytes long, otherwise empty."""
+        return self.tail if len(self.tail) == self.size else b""
 
     def copy_to(self, directory: Path) -> None:
         """Also write the output to a file in the run's directory, beginning with the bytes that this file lacks."""
@@ -218,17 +222,17 @@ class SpoolOutput:
             self._track_output(bytes(view[:written]))
             view = view[written:]
 
-    def note(self, text: str) -> None:
+    def add_note(self, text: str) -> None:
         """Add a line from dkron itself."""
         self.append(b"", last=True)
-        self._write((b"" if self._at_line_start else b"\n") + note_line(text))
+        self._write((b"" if self._at_line_start else b"\n") + format_note(text))
 
     def sha256(self) -> str:
         """Return the SHA-256 of all bytes written, in hex. Empty if this runner can't know: part of the output was
         dropped before it took over."""
         return self._hash.hexdigest() if self._hash_is_complete else ""
 
-    def marks(self) -> bytes:
+    def encode_line_times(self) -> bytes:
         """Return the encoded times at which lines were written, or b"" if another runner began the output."""
         return b"" if self._marks is None else self._marks.encode()
 
@@ -306,15 +310,15 @@ class SpoolOutput:
         self._close_segment()
         if error.errno in {errno.ENOSPC, errno.EDQUOT}:
             if self.copy is not None:
-                self.copy.give_way(error)
+                self.copy.truncate_and_close(error)
                 self.copy = None
                 return True
             if len(self._segments) > 1:
                 self._drop_oldest()
                 return True
-        if not self.cut:
+        if not self.write_error:
             log.error("can't keep the output of execution %s: %s", os.path.basename(self._directory), error)
-            self.cut = f"some output after byte {self.size} is missing: {error.strerror}"
+            self.write_error = f"some output after byte {self.size} is missing: {error.strerror}"
         return False
 
     def _drop_oldest(self) -> None:
@@ -335,7 +339,7 @@ class SpoolOutput:
         self._at_line_start = data.endswith(b"\n")
         if self.copy is not None:
             self.copy.append(data)
-        self.end = (self.end + data[-INLINE:])[-INLINE:]
+        self.tail = (self.tail + data[-MAX_INLINE_BYTES:])[-MAX_INLINE_BYTES:]
 
     def _load_segments(self, last: int) -> None:
         """Rebuild the state from the segments on the disk, and reopen the `last` segment if it has room."""
@@ -343,14 +347,14 @@ class SpoolOutput:
             data = Path(self._segment_path(start)).read_bytes()
             if start != self.size:
                 self._hash_is_complete = False
-                self.size, self.end = start, b""
+                self.size, self.tail = start, b""
             self._track_output(data)
         if self._segment_bytes > self.size - last:
             self._fd = os.open(self._segment_path(last), os.O_RDWR | os.O_CLOEXEC)
             self._segment_start = last
 
 
-def segments(directory: Path | str) -> list[int]:
+def list_segments(directory: Path | str) -> list[int]:
     """Return the offsets at which the files of an output start, in ascending order."""
     try:
         return sorted(int(name) for name in os.listdir(directory) if name.isdecimal())
@@ -365,7 +369,7 @@ def read_output(directory: Path | str, offset: int, limit: int) -> tuple[int, by
     there is none. The runner may be writing at the same time.
     """
     while True:
-        for start in segments(directory):
+        for start in list_segments(directory):
             try:
                 with open(f"{directory}/{start}", "rb", buffering=0) as file:
                     if start + os.fstat(file.fileno()).st_size <= offset:

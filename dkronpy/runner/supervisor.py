@@ -15,20 +15,20 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.runner.command import NotStartedError
-from dkronpy.runner.deaths import describe_exception, runner_died, signal_name
-from dkronpy.runner.directories import Directories
+from dkronpy.runner.crash_report import describe_exception, describe_runner_death, signal_name
+from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
-from dkronpy.runner.secret_values import KEY, unlocked
+from dkronpy.runner.secret_values import KEY_VARIABLE, restore_mask
 from dkronpy.runner.shell import Launcher
 from dkronpy.runner.system import process
-from dkronpy.runner.system.process import Readers
-from dkronpy.runner.system.users import Login
+from dkronpy.runner.system.process import PipeWatcher
+from dkronpy.runner.system.users import JobUser
 from dkronpy.runner.system.watch import ProcessWatch
 from dkronpy.util.backoff import Backoff
 
@@ -58,33 +58,33 @@ _NODE_FAULT_ERRNOS: Final = frozenset(
 """A start that fails with one of these errors is the node's fault, and not the job's."""
 
 
-class Listener(Protocol):
+class ExecutionListener(Protocol):
     """Receives the events of executions."""
 
-    def started(self, execution: LocalExecution, spawned: Spawned) -> None: ...
+    def on_started(self, execution: LocalExecution, spawned: Spawned) -> None: ...
 
-    def output_grown(self, execution: LocalExecution) -> None: ...
+    def on_output(self, execution: LocalExecution) -> None: ...
 
-    def stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
+    def on_stopping(self, execution: LocalExecution, stopping: Stopping) -> None:
         """The execution's processes are about to get a signal."""
         ...
 
-    def exited(self, execution: LocalExecution, exited: Exited) -> None:
+    def on_exited(self, execution: LocalExecution, exited: Exited) -> None:
         """The main process has ended, and what it has written is read."""
         ...
 
-    def finished(
+    def on_finished(
         self,
         execution: LocalExecution,
         state: State,
         exit_code: int | None = None,
         error: str = "",
         *,
-        unable: bool = False,
+        node_fault: bool = False,
     ) -> None: ...
 
 
-class Supervisor:
+class ProcessSupervisor:
     """Starts and watches processes, and reports to an `ExecutionListener`.
 
     An execution ends when its main process ends. Processes that it leaves behind keep running, as with cron. But when
@@ -98,20 +98,20 @@ class Supervisor:
 
     def __init__(
         self,
-        listener: Listener,
+        listener: ExecutionListener,
         environment: Mapping[str, str],
         spool_id: str,
-        directories: Directories,
+        directories: RunDirectories,
         death_cause: str = "",
     ) -> None:
         """Every process inherits `environment`. `spool_id` identifies the runner's data directory. `death_cause` says
         why the previous runner died, if that is known."""
-        self._lost_error = f"{runner_died(death_cause)}, so it is unknown how the process ended"
+        self._lost_error = f"{describe_runner_death(death_cause)}, so it is unknown how the process ended"
         self._listener = listener
         self._launcher = Launcher(environment, directories)
         self._spool_id = spool_id
         self._loop = asyncio.get_running_loop()
-        self._readers = Readers()
+        self._readers = PipeWatcher()
         self._children: dict[int, LocalExecution] = {}
         """Maps the pids of main processes, and of other processes that got a signal, to their executions."""
         self._reaped: list[tuple[LocalExecution, Exited]] = []
@@ -130,25 +130,25 @@ class Supervisor:
         process.become_subreaper()
         self._loop.add_signal_handler(signal.SIGIO, self._serve_readers)
 
-    def start(self, execution: LocalExecution, config: ShellConfig, dispatch: Order) -> None:
+    def start(self, execution: LocalExecution, config: ShellConfig, dispatch: Dispatch) -> None:
         """Start the main process of an execution. If that fails, the execution has ended."""
         try:
-            login = Login() if execution.login is None else execution.login.result()
+            login = JobUser() if execution.user_lookup is None else execution.user_lookup.result()
             child = self._launcher.launch(config, dispatch, login, self._mark(execution), execution.output)
         except NotStartedError as error:
             node_fault = isinstance(error.__cause__, OSError) and error.__cause__.errno in _NODE_FAULT_ERRNOS
-            self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=node_fault)
+            self._listener.on_finished(execution, State.FAILED, error.exit_code, str(error), node_fault=node_fault)
             return
         except Exception as error:
             log.exception("can't start a command", extra={"job": execution.key[0]})
             mask = execution.output.mask
-            reason = describe_exception(error, None if mask is None else mask.text)
-            self._listener.finished(execution, State.FAILED, None, f"can't start the command: {reason}")
+            reason = describe_exception(error, None if mask is None else mask.mask_text)
+            self._listener.on_finished(execution, State.FAILED, None, f"can't start the command: {reason}")
             return
         pid = child.main.pid
         self._children[pid] = execution
         execution.pipe = child.pipe
-        self._listener.started(execution, self._make_spawned(execution, time.time_ns(), child.main, child.inode))
+        self._listener.on_started(execution, self._make_spawned(execution, time.time_ns(), child.main, child.inode))
         self._watch(execution)
 
     def adopt(self, execution: LocalExecution, same_boot: bool) -> None:
@@ -157,24 +157,24 @@ class Supervisor:
         if spawned is None and same_boot:
             # The runner died just before it started the process, or before it recorded the start.
             main = process.find_main_process(self._mark(execution))
-            if main is not None and (inode := process.output_pipe(main.pid)) is not None:
+            if main is not None and (inode := process.find_output_inode(main.pid)) is not None:
                 spawned = self._make_spawned(execution, execution.accepted.at, main, inode)
-                self._listener.started(execution, spawned)
+                self._listener.on_started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
-            self._listener.finished(execution, State.LOST, None, self._lost_error)
+            self._listener.on_finished(execution, State.LOST, None, self._lost_error)
             return
-        members = process.family(process.processes(), spawned.main, self._mark(execution))
+        members = process.find_process_tree(process.list_processes(), spawned.main, self._mark(execution))
         execution.pipe = process.reopen_pipe(members, spawned.pipe)
         if execution.accepted.secrets and execution.pipe >= 0:
-            if (mask := unlocked(execution.accepted.secrets, process.find_variable(members, KEY))) is None:
-                execution.output.note(_CANNOT_MASK_NOTE)
+            if (mask := restore_mask(execution.accepted.secrets, process.find_variable(members, KEY_VARIABLE))) is None:
+                execution.output.add_note(_CANNOT_MASK_NOTE)
             else:
                 execution.output.mask = mask
         if execution.exited is not None:
             self._watch_output(execution)
             self._on_main_exit(execution)
             return
-        if members and spawned.main.is_(members[0]):
+        if members and spawned.main.matches(members[0]):
             with suppress(ProcessLookupError):  # the process has just ended
                 watch = ProcessWatch(spawned.main.pid)
                 watch.on_end(partial(self._on_adopted_exit, execution, watch))
@@ -195,13 +195,13 @@ class Supervisor:
             if kill_at >= execution.stopping.kill_at:
                 return
             state, error = execution.stopping.state, execution.stopping.error
-        self._listener.stopping(execution, Stopping(execution.id, state, error, kill_at))
+        self._listener.on_stopping(execution, Stopping(execution.id, state, error, kill_at))
         if grace or hosted:
             first = signal.SIGTERM if grace else signal.SIGINT
-            self._track_pids(execution, process.signal_family(main, self._mark(execution), first))
+            self._track_pids(execution, process.signal_process_tree(main, self._mark(execution), first))
         self._set_timer(execution)
 
-    async def discard(self) -> None:
+    async def discard_leftover_output(self) -> None:
         """Keep reading the output of processes that were left behind. They would hang on a full pipe."""
         if self._discarded_pipes:
             await self._discarding_done.wait()
@@ -213,17 +213,17 @@ class Supervisor:
             execution = self._children.pop(pid, None)
             if execution is None:
                 continue
-            execution.usage = usage.joined(execution.usage)
+            execution.usage = usage.combine(execution.usage)
             if execution.main is not None and pid == execution.main.pid:
                 ended.append((execution, code))
         now = time.time_ns()
         for execution, code in ended:  # a second pass, so that the usage includes every reaped process
             exited = Exited(execution.id, now, code, execution.usage)
             self._read_rest(execution)
-            self._listener.exited(execution, exited)
+            self._listener.on_exited(execution, exited)
             self._reaped.append((execution, exited))
 
-    def attend(self) -> None:
+    def poll(self) -> None:
         """Handle the processes that have ended, and begin to read the output of newly started processes."""
         self.reap()
         reaped = list(self._reaped)
@@ -271,14 +271,14 @@ class Supervisor:
         if not execution.output.drain(execution.pipe):
             self._drop_pipe(execution)
         if execution.output.size > before:
-            self._listener.output_grown(execution)
-        if execution.trailing and execution.pipe < 0:
+            self._listener.on_output(execution)
+        if execution.has_trailing_output and execution.pipe < 0:
             self._finish(execution)
 
     def _acquire_lease(self, execution: LocalExecution, backoff: Backoff | None = None) -> None:
         """Take the file lease that makes readers of `output.txt` wait. Retry while a process has the file open."""
         copy = execution.output.copy
-        if copy is not None and not copy.lease():
+        if copy is not None and not copy.acquire_lease():
             backoff = backoff or Backoff(_FIRST_LEASE_DELAY_SECONDS, _MAX_LEASE_DELAY_SECONDS)
             self._loop.call_later(backoff.next_delay(), self._acquire_lease, execution, backoff)
 
@@ -286,10 +286,10 @@ class Supervisor:
         """Handle SIGIO: a process is opening an `output.txt`. Bring the file up to date, and let the process go on."""
         for execution in list(self._with_output_file):
             copy = execution.output.copy
-            if copy is not None and copy.awaited:
+            if copy is not None and copy.has_waiting_reader:
                 if execution.pipe >= 0:
                     self._on_readable(execution)
-                copy.release()
+                copy.release_lease()
                 self._loop.call_later(_FIRST_LEASE_DELAY_SECONDS, self._acquire_lease, execution)
 
     def _read_rest(self, execution: LocalExecution) -> None:
@@ -305,7 +305,7 @@ class Supervisor:
         execution.pipe = -1
 
     def _time_out(self, execution: LocalExecution) -> None:
-        self.attend()
+        self.poll()
         if execution.exited is not None:
             return  # it ended in time
         error = f"ran longer than its timeout of {format_duration(execution.accepted.timeout)}"
@@ -315,7 +315,7 @@ class Supervisor:
         if execution.exited is not None:
             self._wait_for_tree(execution)
         elif execution.main is not None:
-            self._track_pids(execution, process.kill_family(execution.main, self._mark(execution)))
+            self._track_pids(execution, process.kill_process_tree(execution.main, self._mark(execution)))
 
     def _track_pids(self, execution: LocalExecution, pids: Sequence[int]) -> None:
         """Attribute these pids to the execution, so that their usage counts if their parent dies and the runner reaps
@@ -340,7 +340,7 @@ class Supervisor:
         """Handle the end of an adopted process."""
         execution.exited = Exited(execution.id, time.time_ns(), code, execution.usage)
         self._read_rest(execution)
-        self._listener.exited(execution, execution.exited)
+        self._listener.on_exited(execution, execution.exited)
         self._on_main_exit(execution)
 
     def _on_main_exit(self, execution: LocalExecution) -> None:
@@ -356,10 +356,11 @@ class Supervisor:
             return
         grace_left, mark, own_pid = stopping.kill_at - time.monotonic_ns(), self._mark(execution), os.getpid()
         if grace_left <= 0:
-            self._track_pids(execution, process.kill_family(main, mark))
+            self._track_pids(execution, process.kill_process_tree(main, mark))
         # A zombie child of the runner counts, too: its resource usage is only known after `reap`.
         if grace_left > -_KILL_TIMEOUT_NS and any(
-            member.alive or member.parent == own_pid for member in process.family(process.processes(), main, mark)
+            member.alive or member.parent == own_pid
+            for member in process.find_process_tree(process.list_processes(), main, mark)
         ):
             self._cancel_timer(execution)
             execution.timer = self._loop.call_later(_STOP_CHECK_INTERVAL_SECONDS, self._wait_for_tree, execution)
@@ -374,8 +375,8 @@ class Supervisor:
         if execution.pipe < 0 or execution.exited is None:
             self._finish(execution)
             return
-        execution.trailing = True
-        self._listener.output_grown(execution)
+        execution.has_trailing_output = True
+        self._listener.on_output(execution)
         self._wait_for_output(execution, _MAX_TRAILING_CHECKS, _MAX_QUIET_CHECKS, execution.output.size)
 
     def _wait_for_output(self, execution: LocalExecution, checks_left: int, quiet_left: int, size: int) -> None:
@@ -388,7 +389,7 @@ class Supervisor:
             execution.timer = self._loop.call_later(_TRAILING_INTERVAL_SECONDS, self._wait_for_output, *arguments)
             return
         if quiet_left:
-            execution.output.note(_OUTPUT_CUT_NOTE)
+            execution.output.add_note(_OUTPUT_CUT_NOTE)
         self._finish(execution)
 
     def _finish(self, execution: LocalExecution) -> None:
@@ -407,14 +408,14 @@ class Supervisor:
         # Shells report the end by signal N as exit code 128 + N.
         exit_code = code if code is None or code >= 0 else 128 - code
         if execution.stopping is not None:
-            self._listener.finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
+            self._listener.on_finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
         elif code is None:
-            self._listener.finished(execution, State.LOST, None, self._lost_error)
+            self._listener.on_finished(execution, State.LOST, None, self._lost_error)
         elif code < 0:
             error = f"ended by signal {-code} ({signal_name(-code)})"
-            self._listener.finished(execution, State.FAILED, exit_code, error)
+            self._listener.on_finished(execution, State.FAILED, exit_code, error)
         else:
-            self._listener.finished(execution, State.FAILED if code else State.SUCCESS, exit_code)
+            self._listener.on_finished(execution, State.FAILED if code else State.SUCCESS, exit_code)
 
     def _cancel_timer(self, execution: LocalExecution) -> None:
         if execution.timer is not None:
@@ -444,13 +445,13 @@ class Supervisor:
 
     def _check_memory(self) -> None:
         self._memory_check_scheduled = False
-        self.attend()  # so that a process that has just ended isn't reported as killed
-        all_processes = process.processes()
+        self.poll()  # so that a process that has just ended isn't reported as killed
+        all_processes = process.list_processes()
         for execution in list(self._memory_limited):
             main, limit = execution.main, execution.accepted.memory
             if main is None or execution.exited is not None:
                 continue
-            used = sum(member.rss for member in process.family(all_processes, main))
+            used = sum(member.rss for member in process.find_process_tree(all_processes, main))
             if used > limit:
                 error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
                 self.stop(execution, State.KILLED, error, 0)

@@ -13,12 +13,22 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import State
 from dkronpy.runner import journal
-from dkronpy.runner.journal import ROOM_FOR_END, Accepted, Acked, Finished, Journal, Memory, Opened, Record, Remembered
-from dkronpy.runner.protocol import TOLD_TO_END, Connection
-from dkronpy.runner.slots import Slot, add, slots
+from dkronpy.runner.journal import (
+    RESERVED_BYTES_PER_EXECUTION,
+    Accepted,
+    Acked,
+    AckedFingerprints,
+    AcknowledgedExecutions,
+    Finished,
+    Journal,
+    JournalRecord,
+    Opened,
+)
+from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection
+from dkronpy.runner.slots import RunnerSlot, create_slot, list_slots
 
 log = logging.getLogger(__name__)
 
@@ -29,16 +39,18 @@ class ReplayedExecution(NamedTuple):
     """The journal records of one execution, with the kernel's boot id at the time when it was accepted."""
 
     accepted: Accepted
-    boot: str
-    later: list[Record]
+    boot_id: str
+    later_records: list[JournalRecord]
 
     @property
     def state(self) -> State:
         """The execution's final state, or `lost` if the journal has none."""
-        return next((record.ended.state for record in self.later if isinstance(record, Finished)), State.LOST)
+        return next((record.ended.state for record in self.later_records if isinstance(record, Finished)), State.LOST)
 
 
-def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, ReplayedExecution]:
+def find_unacknowledged(
+    records: Iterable[JournalRecord], memory: AcknowledgedExecutions
+) -> dict[str, ReplayedExecution]:
     """Return the executions whose results the leader has not acknowledged, by id, and add the others to `memory`. An
     execution can appear twice in `records`, if a runner was killed while it merged two journals."""
     executions: dict[str, ReplayedExecution] = {}
@@ -54,10 +66,10 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
                 states = {name: executions[name].state if name in executions else State.LOST for name in record.ids}
                 memory.add(states, record.at)
                 acknowledged.update(record.ids)
-            case Remembered():
+            case AckedFingerprints():
                 memory.restore(record)
             case _:
-                executions[record.id].later.append(record)
+                executions[record.id].later_records.append(record)
     return {name: execution for name, execution in executions.items() if name not in acknowledged}
 
 
@@ -70,27 +82,27 @@ _TAKEOVER_TIMEOUT_SECONDS: Final = 30.0
 _RETRY_DELAY_SECONDS: Final = 0.02
 
 
-class Takeover(NamedTuple):
+class RunnerTakeover(NamedTuple):
     """The state with which a new runner begins."""
 
-    slot: Slot
+    slot: RunnerSlot
     """The runner's own slot."""
     journal: Journal
-    records: list[Record]
+    records: list[JournalRecord]
     """The records in the journal, including those of all dead runners."""
-    earlier: dict[Slot, list[Record]]
+    earlier_runners: dict[RunnerSlot, list[JournalRecord]]
     """The slots of runners that still finish executions, and the records in their journals."""
 
 
 @contextmanager
-def one_at_a_time(spool: Path) -> Generator[None]:
+def hold_startup_lock(spool: Path) -> Generator[None]:
     """Wait until no other runner is starting, and keep others from starting until the block ends."""
     with open(os.open(spool / "starting", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)) as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
 
-async def take_over(spool: Path) -> Takeover:
+async def take_over(spool: Path) -> RunnerTakeover:
     """Lock a slot, and make every other runner reject further dispatches. Raises OSError and ValueError.
 
     This guarantees that no execution starts twice, whichever processes are killed and when:
@@ -102,37 +114,37 @@ async def take_over(spool: Path) -> Takeover:
     - No other runner can appear meanwhile. Runners start one at a time, and the next one may start only when this one
       listens and can be asked to shut down.
     """
-    free: list[Slot] = []
-    earlier: dict[Slot, list[Record]] = {}
-    for slot in slots(spool):
+    free: list[RunnerSlot] = []
+    earlier: dict[RunnerSlot, list[JournalRecord]] = {}
+    for slot in list_slots(spool):
         if await _lock_or_shut_down(slot):
             free.append(slot)
         else:
-            earlier[slot] = list(journal.read(slot.journal))
-    free = free or [add(spool)]
+            earlier[slot] = list(journal.read_records(slot.journal))
+    free = free or [create_slot(spool)]
     own, records = _merge_journals(free)
     for slot in free[1:]:
-        slot.leave()
-    return Takeover(free[0], own, records, earlier)
+        slot.unlock()
+    return RunnerTakeover(free[0], own, records, earlier)
 
 
-def keep_spare(spool: Path) -> None:
+def prepare_spare_slot(spool: Path) -> None:
     """Prepare a journal for the next runner, so that it can start even if the disk fills up meanwhile."""
     try:
-        spare = next((slot for slot in slots(spool) if slot.take()), None) or add(spool)
+        spare = next((slot for slot in list_slots(spool) if slot.try_lock()), None) or create_slot(spool)
         try:
             Journal(spare.journal).close()
         finally:
-            spare.leave()
+            spare.unlock()
     except OSError as error:
         log.warning("can't prepare a slot for the next agent's runner: %s", error)
 
 
-async def _lock_or_shut_down(slot: Slot) -> bool:
+async def _lock_or_shut_down(slot: RunnerSlot) -> bool:
     """Lock the slot if it is free, and otherwise ask its runner to shut down. Return whether the slot was locked."""
     try:
         async with asyncio.timeout(_TAKEOVER_TIMEOUT_SECONDS):
-            while not slot.take():
+            while not slot.try_lock():
                 # These mean that the runner doesn't listen yet, or has just ended.
                 with suppress(ConnectionError, FileNotFoundError, ProcessLookupError):
                     if await _request_shutdown(slot):
@@ -143,22 +155,22 @@ async def _lock_or_shut_down(slot: Slot) -> bool:
         raise TimeoutError(f"the runner of {slot.path} neither answers nor ends") from None
 
 
-async def _request_shutdown(slot: Slot) -> bool:
+async def _request_shutdown(slot: RunnerSlot) -> bool:
     """Ask a runner to reject further dispatches, and return whether it has confirmed that. An idle runner just exits.
 
     Runners of the first release only react to TERM, and a second TERM makes them abandon their executions. So TERM is
     sent once, followed by a dispatch for an execution that the runner already has. The runner rejects that in any case,
     and its reason shows whether the TERM has arrived."""
-    runner = await Connection.open(slot)
+    runner = await RunnerConnection.open(slot)
     try:
         if not runner.pid:
             raise OSError(f"the runner of {slot.path} is in another container: stop that container")
-        if not runner.known:
+        if not runner.initial_executions:
             os.kill(runner.pid, signal.SIGTERM)
             return False
         signalled = False
-        probe = Order(*runner.known[0].key, executor="", config={})
-        while (await runner.start([probe]))[probe.key] != TOLD_TO_END:
+        probe = Dispatch(*runner.initial_executions[0].key, executor="", config={})
+        while (await runner.start([probe]))[probe.key] != SHUTTING_DOWN_REASON:
             if not signalled:
                 os.kill(runner.pid, signal.SIGTERM)
                 signalled = True
@@ -167,14 +179,17 @@ async def _request_shutdown(slot: Slot) -> bool:
         runner.close()
 
 
-def _merge_journals(free: Sequence[Slot]) -> tuple[Journal, list[Record]]:
+def _merge_journals(free: Sequence[RunnerSlot]) -> tuple[Journal, list[JournalRecord]]:
     """Merge the journals of the free slots into the first one. Returns that journal and all its records."""
     merged = Journal(free[0].journal)
     records = list(merged.replay())
     for slot in free[1:]:
-        slot_records = list(journal.read(slot.journal)) if slot.journal.exists() else []
+        slot_records = list(journal.read_records(slot.journal)) if slot.journal.exists() else []
         if slot_records:
-            merged.append(slot_records, room=ROOM_FOR_END * len(unacknowledged(slot_records, Memory(0))))
+            merged.append(
+                slot_records,
+                room=RESERVED_BYTES_PER_EXECUTION * len(find_unacknowledged(slot_records, AcknowledgedExecutions(0))),
+            )
             # The copy must be on the disk before the original is deleted.
             merged.sync()
             slot.journal.unlink()

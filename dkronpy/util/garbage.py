@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 
 
-def collect_only_new() -> None:
+def freeze_and_enable_gc() -> None:
     """Enable garbage collection, but only for objects created from now on. With 100,000 jobs, scanning the objects that
     are already loaded would add 75 ms to each pass."""
     gc.freeze()

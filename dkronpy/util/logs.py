@@ -15,7 +15,7 @@ from concurrent.futures import wait
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -70,7 +70,7 @@ class TextFormatter(_BaseFormatter):
 
     def format(self, record: logging.LogRecord) -> str:
         fields = "".join(f" {key}={_quote_if_needed(value)}" for key, value in self.fields(record).items())
-        line = f"{self.time(record)} {record.levelname:<5} {one_line(self.message(record))}{fields}"
+        line = f"{self.time(record)} {record.levelname:<5} {escape_unprintable(self.message(record))}{fields}"
         return "\n".join([line, *self.traces(record).values()])
 
 
@@ -94,10 +94,10 @@ class JsonFormatter(_BaseFormatter):
 
 # ---- A thread writes the lines, so that a reader that has stopped, or a file that hangs, holds up nothing else.
 
-BACKLOG: Final = 20_000
+MAX_PENDING_LINES: Final = 20_000
 """Further lines are dropped while this many wait to be written."""
 _FLUSH_TIMEOUT_SECONDS: Final = 2.0
-_WRITER: Final = Threads("the log")
+_WRITER: Final = DaemonThreadPool("the log")
 
 
 class _StderrHandler(logging.Handler):
@@ -109,7 +109,7 @@ class _StderrHandler(logging.Handler):
         self._dropped_lines = 0
 
     def emit(self, record: logging.LogRecord) -> None:
-        if _WRITER.waiting >= BACKLOG:
+        if _WRITER.pending_calls >= MAX_PENDING_LINES:
             self._dropped_lines += 1
             return
         if self._dropped_lines:
@@ -119,10 +119,10 @@ class _StderrHandler(logging.Handler):
         self._enqueue(record)
 
     def flush(self) -> None:
-        wait([_WRITER.start(_flush_marker)], _FLUSH_TIMEOUT_SECONDS)
+        wait([_WRITER.submit(_flush_marker)], _FLUSH_TIMEOUT_SECONDS)
 
     def _enqueue(self, record: logging.LogRecord) -> None:
-        _WRITER.start(self._write, f"{self.format(record)}\n".encode(self._encoding, "backslashreplace"))
+        _WRITER.submit(self._write, f"{self.format(record)}\n".encode(self._encoding, "backslashreplace"))
 
     def _write(self, line: bytes) -> None:
         """Write the whole line. Errors are never reported, because the log is the only place for them."""
@@ -130,7 +130,7 @@ class _StderrHandler(logging.Handler):
             line = line[os.write(self._descriptor, line) :]
 
 
-async def written() -> None:
+async def flush_log() -> None:
     """Wait until all lines so far are in the log."""
     await _WRITER.run(_flush_marker)
 
@@ -162,7 +162,7 @@ def set_level(level: str) -> None:
     logging.getLogger().setLevel(level.upper())
 
 
-class FirstFailure:
+class FirstFailureLogger:
     """Warns of the first of several failures in a row. The others are only logged for debugging."""
 
     def __init__(self, log: logging.Logger) -> None:
@@ -212,7 +212,7 @@ def _quote_if_needed(value: object) -> str:
     return text if plain else json.dumps(text, ensure_ascii=not text.isprintable())
 
 
-def one_line(text: str) -> str:
+def escape_unprintable(text: str) -> str:
     """Escape line breaks and control characters, so that a message can't look like another line."""
     if text.isprintable():
         return text

@@ -11,14 +11,14 @@ from functools import cache, partial
 from ipaddress import ip_address
 from typing import Any, Final, cast
 
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
-_RESOLVER_THREADS: Final = Threads("host names", 500)
+_RESOLVER_THREADS: Final = DaemonThreadPool("host names", 500)
 _MAX_THREADS_PER_FUNCTION: Final = 8
 """This applies to each function that is passed to `asyncio.to_thread`."""
 
 
-class Separated:
+class IsolatedThreadsMixin:
     """A mixin for event loop classes. It replaces their small shared thread pool, which hanging calls would use up.
     Overriding the loop's methods also covers the calls that libraries make."""
 
@@ -33,25 +33,25 @@ class Separated:
         flags: int = 0,
     ) -> list[Any]:
         """Look up each name in a thread of its own, and an IP address at once."""
-        if host is None or is_address(host):
+        if host is None or is_ip_address(host):
             return socket.getaddrinfo(host, port, family, type, proto, flags)
-        return list(await _RESOLVER_THREADS.ask(socket.getaddrinfo, host, port, family, type, proto, flags))
+        return list(await _RESOLVER_THREADS.run_shared(socket.getaddrinfo, host, port, family, type, proto, flags))
 
     def run_in_executor(self, executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         """Run the function in the executor, or without one in a thread pool of that function's own."""
-        submit = _threads_for(_qualified_name(func)).start if executor is None else executor.submit
+        submit = _threads_for(_qualified_name(func)).submit if executor is None else executor.submit
         return asyncio.wrap_future(submit(func, *args), loop=cast("asyncio.AbstractEventLoop", self))
 
 
-async def canonical_name(host: str, within: float) -> str:
+async def canonical_name(host: str, timeout_seconds: float) -> str:
     """Return a host's full name as the resolver knows it, or "" if it gives none. Raises UnicodeError or OSError,
     including TimeoutError."""
-    async with asyncio.timeout(within):
+    async with asyncio.timeout(timeout_seconds):
         addresses = await asyncio.get_running_loop().getaddrinfo(host, None, flags=socket.AI_CANONNAME)
     return next((name for _, _, _, name, _ in addresses if name), "")
 
 
-def is_address(host: object) -> bool:
+def is_ip_address(host: object) -> bool:
     try:
         ip_address(str(host))
     except ValueError:
@@ -60,8 +60,8 @@ def is_address(host: object) -> bool:
 
 
 @cache
-def _threads_for(function: str) -> Threads:
-    return Threads(function, _MAX_THREADS_PER_FUNCTION)
+def _threads_for(function: str) -> DaemonThreadPool:
+    return DaemonThreadPool(function, _MAX_THREADS_PER_FUNCTION)
 
 
 def _qualified_name(function: object) -> str:

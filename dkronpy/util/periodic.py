@@ -8,7 +8,7 @@ import logging
 from collections.abc import Callable
 from typing import NoReturn
 
-from dkronpy.util.logs import FirstFailure
+from dkronpy.util.logs import FirstFailureLogger
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +28,7 @@ async def run_periodically(
     An exception of `retry_on` is logged after the text `warning`, and the next call comes at the usual time. Any other
     exception ends the task."""
     # An outage of the store would otherwise log the same warning at every interval.
-    failures = FirstFailure(log)
+    failures = FirstFailureLogger(log)
     if wait_first:
         await asyncio.sleep(interval_seconds)
     while True:

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Sequence
 from typing import Final
 
-MAX_LINE: Final = 300
+MAX_LINE_CHARS: Final = 300
 MAX_LISTED_NAMES: Final = 10
 _ESCAPE_SEQUENCE_PATTERN: Final = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours, cursor
@@ -19,7 +19,7 @@ _JOINERS: Final = "\u200c\u200d"
 """These invisible characters are kept, because some scripts and emoji need them."""
 
 
-def plain(text: str) -> str:
+def sanitize_text(text: str) -> str:
     """Return the text without terminal sequences, and without characters that are invisible or reorder others. Line
     breaks and tabs stay. Of a line that was written over itself, as progress bars are, the last version stays."""
     return "\n".join(map(_sanitize_line, _ESCAPE_SEQUENCE_PATTERN.sub("", text).split("\n")))
@@ -40,9 +40,9 @@ def _sanitize_char(char: str) -> str:
     return "\ufffd" if "\ud800" <= char <= "\udfff" else ""
 
 
-def one_line(text: str, limit: int = MAX_LINE) -> str:
+def to_single_line(text: str, limit: int = MAX_LINE_CHARS) -> str:
     """Return the text as one line of at most `limit` characters."""
-    line = " ".join(plain(text.replace("\r", " ")).split())
+    line = " ".join(sanitize_text(text.replace("\r", " ")).split())
     return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
 
 

@@ -8,35 +8,35 @@ from contextlib import contextmanager
 from typing import Any
 
 
-class TaskEnded(Exception):
+class TaskEndedError(Exception):
     """A task that is still needed has ended."""
 
 
-def needed(
+def start_critical_task(
     group: asyncio.TaskGroup,
     work: Coroutine[Any, Any, object],
     name: str,
     *,
-    asked: Callable[[], bool] = lambda: False,
+    may_end: Callable[[], bool] = lambda: False,
 ) -> asyncio.Task[None]:
     """Run `work` in the group until the task is cancelled. It may also end by itself when `may_end` returns true.
 
     A TaskGroup continues when a task returns, and when a library ends it with a CancelledError. Here, both raise
     TaskEndedError, which ends the group like any other error."""
-    task = group.create_task(_supervise(work, name, asked), name=name)
+    task = group.create_task(_supervise(work, name, may_end), name=name)
     task.add_done_callback(lambda _: work.close())  # This avoids "never awaited" after an early cancellation.
     return task
 
 
-def leaves(error: BaseException) -> list[BaseException]:
+def flatten_exceptions(error: BaseException) -> list[BaseException]:
     """Return the exceptions in nested groups."""
     if not isinstance(error, BaseExceptionGroup):
         return [error]
-    return [leaf for inner in error.exceptions for leaf in leaves(inner)]
+    return [leaf for inner in error.exceptions for leaf in flatten_exceptions(inner)]
 
 
 @contextmanager
-def uncancelled(replacement: Exception) -> Generator[None]:
+def translate_spurious_cancel(replacement: Exception) -> Generator[None]:
     """Raise `replacement` if a library raises CancelledError although nobody has cancelled the task. grpc does this
     when its connection is closed."""
     try:
@@ -49,13 +49,13 @@ def uncancelled(replacement: Exception) -> Generator[None]:
 
 async def _supervise(work: Coroutine[Any, Any, object], name: str, may_end: Callable[[], bool]) -> None:
     try:
-        with uncancelled(TaskEnded(f"{name} was cancelled unexpectedly")):
+        with translate_spurious_cancel(TaskEndedError(f"{name} was cancelled unexpectedly")):
             await work
     except Exception as error:
         error.add_note(f"in the task: {name}")
         raise
     if not _is_current_task_cancelled() and not may_end():
-        raise TaskEnded(f"{name} ended unexpectedly")
+        raise TaskEndedError(f"{name} ended unexpectedly")
 
 
 def _is_current_task_cancelled() -> bool:

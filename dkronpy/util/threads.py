@@ -21,21 +21,21 @@ _SLOW_CALL_WARNING_SECONDS: Final = 30.0
 _MAX_READ_WAIT_SECONDS: Final = 0.25
 
 
-class Threads:
+class DaemonThreadPool:
     """A thread pool for one kind of work, so that no other kind waits for it. Beyond `max_threads`, calls wait in
     order. Unlike those of ThreadPoolExecutor, hanging threads don't keep the process from exiting. `kind` names what
     the calls wait for, in messages."""
 
-    def __init__(self, kind: str, most: int = 1) -> None:
+    def __init__(self, kind: str, max_threads: int = 1) -> None:
         self._kind = kind
-        self._max_threads = most
+        self._max_threads = max_threads
         self._lock = threading.Condition()
         self._threads = self._idle = 0
         self._waiting: deque[tuple[Future[Any], Callable[[], object]]] = deque()
         self._shared: dict[Hashable, Future[Any]] = {}
 
     @property
-    def waiting(self) -> int:
+    def pending_calls(self) -> int:
         """How many calls have not begun."""
         return len(self._waiting)
 
@@ -46,11 +46,11 @@ class Threads:
         loop = asyncio.get_running_loop()
         warning = loop.call_later(_SLOW_CALL_WARNING_SECONDS, log.warning, "still waiting for %s", self._kind)
         try:
-            return await asyncio.wrap_future(self.start(work, *args, **kwargs))
+            return await asyncio.wrap_future(self.submit(work, *args, **kwargs))
         finally:
             warning.cancel()
 
-    async def ask(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run_shared(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a look-up like `run`, but let concurrent calls with equal arguments share one result. So a look-up that
         hangs takes one thread, however often it is repeated. The arguments must be hashable."""
         import asyncio
@@ -64,7 +64,7 @@ class Threads:
                 self._enqueue(future, partial(work, *args, **kwargs))
         return await asyncio.wrap_future(future)
 
-    def start(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Queue the work. The future fails with OSError if the system can't create a thread."""
         future = Future[T]()
         self._enqueue(future, partial(work, *args, **kwargs))
@@ -119,21 +119,21 @@ class _SharedFuture(Future[Any]):
         return False
 
 
-class Glance(Generic[T]):
+class StallSafeReader(Generic[T]):
     """Calls a function that may hang on a file, for callers that can't await it. The constructor makes the first call
     directly. The function must not raise."""
 
-    def __init__(self, kind: str, look: Callable[[], T]) -> None:
-        self._thread = Threads(kind)
-        self._read = look
-        self._last_result = look()
+    def __init__(self, kind: str, read: Callable[[], T]) -> None:
+        self._thread = DaemonThreadPool(kind)
+        self._read = read
+        self._last_result = read()
         self._pending_read: Future[None] | None = None
 
     def __call__(self) -> T:
         """Return a fresh result, or the previous one if the function hangs. Only the first caller then waits,
         briefly."""
         if self._pending_read is None or self._pending_read.done():
-            self._pending_read = self._thread.start(self._refresh)
+            self._pending_read = self._thread.submit(self._refresh)
             wait([self._pending_read], _MAX_READ_WAIT_SECONDS)
         return self._last_result
 

@@ -6,5 +6,5 @@ from collections.abc import Generator
 from typing import TypeAlias, TypeVar
 
 _Result = TypeVar("_Result")
-Work: TypeAlias = Generator[None, None, _Result]
+IncrementalWork: TypeAlias = Generator[None, None, _Result]
 """A long computation. It yields after each small part, so that its caller can let other tasks run."""

@@ -13,11 +13,11 @@ from pkgutil import resolve_name
 import msgspec
 import pytest
 
-from dkronpy.runner.child import ROOT, run_child
+from dkronpy.runner.child import PACKAGE_ROOT, run_child
 
 
 async def test_an_agent_asks_about_old_schedulers() -> None:
-    done = await run_child("dkronpy.moving", given=b'{"errand": "observe", "subjects": []}')
+    done = await run_child("dkronpy.moving", stdin=b'{"errand": "observe", "subjects": []}')
     assert done.returncode == 0
     assert not any(json.loads(done.stdout).values())
 
@@ -26,7 +26,7 @@ async def test_an_agent_asks_a_provider(tmp_path: Path) -> None:
     (tmp_path / "broken.yml").write_text("[")
     lookup = {"provider": "k8s", "options": {"kubeconfig": "broken.yml"}}
     inquiry = msgspec.msgpack.encode({"lookup": lookup, "directory": str(tmp_path)})
-    done = await run_child("dkronpy.discovery", given=inquiry, stderr=subprocess.PIPE)
+    done = await run_child("dkronpy.discovery", stdin=inquiry, stderr=subprocess.PIPE)
     (reason,) = done.stderr.splitlines()
     assert b"broken.yml" in reason
 
@@ -36,13 +36,13 @@ def test_a_recorder_starts_a_deliverer(tmp_path: Path) -> None:
     log.touch()
     os.truncate(log, 1 << 26)
     command = '"$0" -m dkronpy.record "$1" 2>>"$1/log" 3>"$1/lock"'
-    subprocess.run(["sh", "-c", command, sys.executable, tmp_path], cwd=ROOT, check=True)
+    subprocess.run(["sh", "-c", command, sys.executable, tmp_path], cwd=PACKAGE_ROOT, check=True)
     assert log.stat().st_size == 0  # a deliverer empties a long log
 
 
 def test_an_agent_has_itself_killed_and_replaced(tmp_path: Path) -> None:
     command = '"$0" -I -S "$1" kill $$ 0 /dev/null /bin/echo replaced; echo survived'
-    agent = ["sh", "-c", command, sys.executable, ROOT / "dkronpy/agent/saboteur.py"]
+    agent = ["sh", "-c", command, sys.executable, PACKAGE_ROOT / "dkronpy/agent/saboteur.py"]
     assert subprocess.run(agent, input=b"!", stdout=subprocess.PIPE, cwd=tmp_path).stdout == b"replaced\n"
 
 

@@ -17,12 +17,12 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from dkronpy.cluster.replication import advice, rules
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Membership, Stage
-from dkronpy.cluster.replication.rules import EtcdState, Progress, Standing
+from dkronpy.cluster.replication import diagnostics, rules
+from dkronpy.cluster.replication.data_directory import Membership, StoreStage
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.cluster.replication.rules import DataProgress, EtcdState, PeerStatus
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.store_id import TAG, StoreId, why_refuse
+from dkronpy.core.model.nodes.store_id import STORE_ID_TAG, StoreId, leader_refusal_reason
 from tests.model.checker import Model, Next
 
 Steps: TypeAlias = "Iterator[Next[Site]]"
@@ -60,7 +60,7 @@ class Promise(StrEnum):
 class Disk(NamedTuple):
     """A data directory. Most fields are those of `Membership`."""
 
-    stage: Stage = Stage.NEW
+    stage: StoreStage = StoreStage.NEW
     cluster: str = ""
     generation: int = 0
     newest: int = 0
@@ -70,7 +70,7 @@ class Disk(NamedTuple):
     jobs: bool = False  # whether users have written to the store
 
     def unseated(self) -> Disk:
-        return Disk(Stage.NEW, self.cluster, self.generation, self.newest)
+        return Disk(StoreStage.NEW, self.cluster, self.generation, self.newest)
 
 
 class Server(NamedTuple):
@@ -145,11 +145,11 @@ class Site(NamedTuple):
 
     def keepers(self, cluster: str) -> list[Server]:
         """Return the servers that have a store of this cluster on their disks."""
-        return [s for s in self.servers if s.disk.stage is not Stage.NEW and s.disk.cluster == cluster]
+        return [s for s in self.servers if s.disk.stage is not StoreStage.NEW and s.disk.cluster == cluster]
 
 
 def works(site: Site, server: Server) -> bool:
-    return server.disk.stage is Stage.ALONE or bool(site.majority(server))
+    return server.disk.stage is StoreStage.ALONE or bool(site.majority(server))
 
 
 def fresh(taken: Iterable[str]) -> str:
@@ -175,7 +175,7 @@ class Founding(Model[Site]):
         names = tuple(f"s{number + 1}" for number in range(self.servers))
         if not self.grown:
             return Site(tuple(map(Server, names)), self.faults)
-        disk = Disk(Stage.MEMBER, FIRST, era=FIRST, voters=names, jobs=True)
+        disk = Disk(StoreStage.MEMBER, FIRST, era=FIRST, voters=names, jobs=True)
         servers = tuple(Server(name, disk, place, place > 1, loaded=True) for place, name in enumerate(names, 1))
         return Site(servers, self.faults, frozenset(server.seat for server in servers), obeyed=StoreId(FIRST))
 
@@ -191,9 +191,9 @@ class Founding(Model[Site]):
 
     # ---- what servers know
 
-    def _standing(self, site: Site, server: Server) -> Standing:
+    def _standing(self, site: Site, server: Server) -> PeerStatus:
         disk = server.disk
-        return Standing(
+        return PeerStatus(
             server.name,
             disk.stage,
             disk.cluster,
@@ -206,8 +206,8 @@ class Founding(Model[Site]):
             etcd=EtcdState("", quorum=True) if site.majority(server) else None,
             voters=disk.voters,
             newest=disk.newest,
-            progress=Progress(0, 0),
-            etcd_down=disk.stage is Stage.MEMBER and server.seat not in site.seats,
+            progress=DataProgress(0, 0),
+            etcd_down=disk.stage is StoreStage.MEMBER and server.seat not in site.seats,
         )
 
     @lru_cache(maxsize=CACHED)  # noqa: B019
@@ -238,17 +238,21 @@ class Founding(Model[Site]):
         )
         if heard > disk.generation:
             disk = disk._replace(newest=heard)
-        return server._replace(disk=disk, loaded=disk.stage is not Stage.NEW and (server.loaded or works(site, server)))
+        return server._replace(
+            disk=disk, loaded=disk.stage is not StoreStage.NEW and (server.loaded or works(site, server))
+        )
 
     def _why_barred(self, view: ClusterView) -> str | None:
         me = view.me
-        if not self.has(Rule.OBSOLETE if me.obsolete else Rule.WEAKER_WAITS):
+        if not self.has(Rule.OBSOLETE if me.is_obsolete else Rule.WEAKER_WAITS):
             return None
-        return rules.why_not_lead(me, view.others) if me.works or me.obsolete else None
+        return rules.why_not_lead(me, view.others) if me.is_writable or me.is_obsolete else None
 
     def _leaders(self, site: Site) -> list[Server]:
         """Return the servers that may lead. Among those of one store, the epoch picks one: see `leading.py`."""
-        return [server for server, view in self._views(site).items() if view.me.works and not self._why_barred(view)]
+        return [
+            server for server, view in self._views(site).items() if view.me.is_writable and not self._why_barred(view)
+        ]
 
     # ---- what servers do
 
@@ -261,7 +265,7 @@ class Founding(Model[Site]):
             for group in [[server] for server in servers] + [servers] * (len(servers) > 1):
                 yield Next(" while ".join(f"{server.name} {what}" for server in group), act(site, group))
         for server, view in views.items():
-            if server.disk.stage is Stage.NEW:
+            if server.disk.stage is StoreStage.NEW:
                 yield from self._join(site, server, view)
             elif server not in leavers and self._why_end(site, server, view):
                 yield Next(f"{server.name} ends with a reason", site.stop(server.name))
@@ -275,7 +279,11 @@ class Founding(Model[Site]):
         return rules.why_wait(me, others, [], expect=1)
 
     def _founds(self, view: ClusterView) -> bool:
-        return view.me.stage is Stage.NEW and not rules.host_of(view.me, view.others) and not self._why_wait(view)
+        return (
+            view.me.stage is StoreStage.NEW
+            and not rules.pick_join_target(view.me, view.others)
+            and not self._why_wait(view)
+        )
 
     def _found(self, site: Site, founders: list[Server]) -> Site:
         for founder in founders:
@@ -285,22 +293,22 @@ class Founding(Model[Site]):
 
     def _new_store(self, site: Site, name: str) -> Site:
         clusters = [server.disk.cluster for server in site.servers] + ([site.obeyed.cluster] if site.obeyed else [])
-        return site.write(name, Disk(Stage.ALONE, fresh(clusters)))
+        return site.write(name, Disk(StoreStage.ALONE, fresh(clusters)))
 
     def _join(self, site: Site, server: Server, view: ClusterView) -> Steps:
-        host = rules.host_of(view.me, view.others)
+        host = rules.pick_join_target(view.me, view.others)
         if host is None:
             return
         keeper = site.get(host.name)
-        if host.stage is Stage.ALONE:
+        if host.stage is StoreStage.ALONE:
             era = fresh(other.disk.era for other in site.servers)
-            grown = keeper._replace(disk=keeper.disk._replace(stage=Stage.MEMBER, era=era, rejoined=True))
+            grown = keeper._replace(disk=keeper.disk._replace(stage=StoreStage.MEMBER, era=era, rejoined=True))
             yield Next(
                 f"{host.name} moves its store to etcd", site.put(grown)._replace(seats=site.seats | {grown.seat})
             )
-        elif host.quorum:
+        elif host.has_quorum:
             members = self._views(site)[keeper].members
-            if server.name not in host.voters or rules.can_spare(server.name, host, members):
+            if server.name not in host.voters or rules.has_quorum_without(server.name, host, members):
                 joined = server._replace(disk=keeper.disk._replace(rejoined=True))
                 after = self._remove(site, host.era, server.name).put(joined)
                 yield Next(f"{server.name} joins {host.name}", after._replace(seats=after.seats | {joined.seat}))
@@ -310,25 +318,25 @@ class Founding(Model[Site]):
 
     def _lost_seat(self, view: ClusterView) -> bool:
         """Whether a member with a majority tells this one that its seat is gone."""
-        return view.me.etcd_down and any(member.quorum for member in view.members)
+        return view.me.etcd_down and any(member.has_quorum for member in view.members)
 
     def _gives_up(self, site: Site, server: Server, view: ClusterView) -> bool:
         me, others = view.me, view.others
-        if me.stage is Stage.NEW:
+        if me.stage is StoreStage.NEW:
             return False
-        if rules.stronger_rivals(me, others) and not self.has(Rule.UNUSED_ONLY):
+        if rules.find_outranking_servers(me, others) and not self.has(Rule.UNUSED_ONLY):
             me = replace(me, used=False)
         if not self.has(Rule.REPLACEABLE_ONLY):
             me = replace(me, replaceable=True)
         replaced = self._lost_seat(view) and me.name in site.voters(me.era)
-        return replaced or bool(rules.why_give_up(me, others))
+        return replaced or bool(rules.why_discard_store(me, others))
 
     def _give_up(self, site: Site, leavers: list[Server]) -> Site:
         after = site
         for server in leavers:
             view = self._views(site)[server]
             me, others = view.me, view.others
-            stays = me.used and (me.stage is Stage.MEMBER or any(other.cluster == me.cluster for other in others))
+            stays = me.used and (me.stage is StoreStage.MEMBER or any(other.cluster == me.cluster for other in others))
             after = after.write(me.name, server.disk.unseated() if stays else Disk())
         lost = any(server.disk.jobs and not after.keepers(server.disk.cluster) for server in leavers)
         return after.breaks(Promise.GIVEN_UP, when=lost)
@@ -336,7 +344,7 @@ class Founding(Model[Site]):
     def _why_end(self, site: Site, server: Server, view: ClusterView) -> str | None:
         if self._lost_seat(view):
             return f"{server.name} was removed from the cluster"
-        return rules.why_end(view.me, view.others) if view.me.stage is Stage.ALONE else None
+        return rules.why_shut_down(view.me, view.others) if view.me.stage is StoreStage.ALONE else None
 
     # ---- the agent
 
@@ -364,11 +372,11 @@ class Founding(Model[Site]):
         elif site.obeyed and not self.has(Rule.MOVES_ON):
             return False
         members = [
-            Member(server.name, "", 0, {"server": "true", TAG: str(server.store_id)})
+            Member(server.name, "", 0, {"server": "true", STORE_ID_TAG: str(server.store_id)})
             for server, view in self._views(site).items()
-            if view.me.stage is not Stage.NEW and not self._why_barred(view)
+            if view.me.stage is not StoreStage.NEW and not self._why_barred(view)
         ]
-        return why_refuse(site.obeyed, offered, members) is None
+        return leader_refusal_reason(site.obeyed, offered, members) is None
 
     # ---- the operator
 
@@ -376,12 +384,14 @@ class Founding(Model[Site]):
         """Return what a server tells the operator, unless it is about to help itself."""
         view = self._views(site)[server]
         me, others = view.me, view.others
-        if me.stage is Stage.NEW:
-            return "" if rules.host_of(me, others) else self._why_wait(view) or ""
+        if me.stage is StoreStage.NEW:
+            return "" if rules.pick_join_target(me, others) else self._why_wait(view) or ""
         if self._gives_up(site, server, view):
             return ""
-        problem = self._why_end(site, server, view) or (None if me.works else advice.no_majority(view))
-        return "; ".join(filter(None, (problem, self._why_barred(view), rules.about_rivals(me, others))))
+        problem = self._why_end(site, server, view) or (
+            None if me.is_writable else diagnostics.explain_missing_quorum(view)
+        )
+        return "; ".join(filter(None, (problem, self._why_barred(view), rules.describe_foreign_store(me, others))))
 
     def _to_empty(self, site: Site, servers: list[Server]) -> set[str]:
         """Return the stores that the messages of these servers advise to drop."""
@@ -389,7 +399,7 @@ class Founding(Model[Site]):
         return {site.get(name).store for name in re.findall(r"empty --data-dir \(probably (\w+)\)", messages)}
 
     def _misleads(self, site: Site) -> bool:
-        if len({server.store for server in site.running if server.disk.stage is not Stage.NEW}) < 2:
+        if len({server.store for server in site.running if server.disk.stage is not StoreStage.NEW}) < 2:
             return False
         servers = [server for server in site.running if server.name != site.cut]
         precious = {server.store for server in servers if server.disk.jobs}
@@ -433,13 +443,15 @@ class Founding(Model[Site]):
     def _recover(self, site: Site, server: Server) -> Site | None:
         """Return the state after `dkron cluster recover`, or None if it refuses. A server without a store uses a
         snapshot."""
-        view, snapshot = self._views(site)[server], server.disk.stage is Stage.NEW
-        if advice.why_needless(view, snapshot=snapshot) or advice.why_harmful(view, snapshot=snapshot):
+        view, snapshot = self._views(site)[server], server.disk.stage is StoreStage.NEW
+        if diagnostics.why_recovery_is_needless(view, snapshot=snapshot) or diagnostics.why_recovery_is_harmful(
+            view, snapshot=snapshot
+        ):
             return None
         disk = server.disk
-        recovered = Membership(disk.stage, disk.cluster, disk.generation, newest=disk.newest).recovered()
+        recovered = Membership(disk.stage, disk.cluster, disk.generation, newest=disk.newest).after_recovery()
         return site.write(
-            server.name, Disk(Stage.ALONE, disk.cluster, recovered.generation, jobs=disk.jobs or snapshot)
+            server.name, Disk(StoreStage.ALONE, disk.cluster, recovered.generation, jobs=disk.jobs or snapshot)
         )
 
     def _faults(self, site: Site) -> Steps:
@@ -458,11 +470,11 @@ class Founding(Model[Site]):
         if self.grown and server.disk != (first := self.initial().get(name).disk):
             yield f"{name} gets back the disk that it had at first", stopped.write(name, first)
         if self.grown and name == "s1":
-            single = Disk(Stage.ALONE, FIRST, jobs=True)
+            single = Disk(StoreStage.ALONE, FIRST, jobs=True)
             yield f"{name} gets back its disk from before the cluster grew", stopped.write(name, single)
         if not site.cut and (self.servers > 2 or name == "s1"):
             yield f"{name} is cut off", site._replace(cut=name)
-        if server.started and server.disk.stage is not Stage.NEW and (after := self._recover(site, server)):
+        if server.started and server.disk.stage is not StoreStage.NEW and (after := self._recover(site, server)):
             yield f"{name} recovers the cluster", after
         if server.started and site.majority(server):
             for gone in sorted({*server.disk.voters} - {other.name for other in site.around(server)}):

@@ -15,45 +15,45 @@ import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.election.claims import claim
+from dkronpy.cluster.election.claims import claim_leadership
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.leader import Leader
-from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.term import take_over
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import (
-    Ended,
+from dkronpy.core.model.nodes.messages import (
+    DispatchBatch,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
     ExecutionStatus,
     Inventory,
-    Key,
-    Orders,
     ResultsStored,
-    Started,
     ToNode,
 )
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.state.outbox import Delivery
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.features.alerts.store.channels import Channels
-from dkronpy.features.alerts.store.silences import Silences
+from dkronpy.features.alerts.state.outbox import DeliveryResult
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.store.channels import ChannelWriter
+from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.alerts.task import AlertTask
-from dkronpy.features.dashboard.store import SavedViews
-from dkronpy.features.migration.store.moves import MoveWriteHooks
-from dkronpy.features.reports.reporter import Reporter
-from dkronpy.features.standby.copier import Copier
+from dkronpy.features.dashboard.store import SavedViewWriter
+from dkronpy.features.migration.store.migrations import MigrationWriteHooks
+from dkronpy.features.reports.reporter import ReportTask
+from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.holder import StandbyHolder
-from dkronpy.features.standby.liaison import Liaison
-from dkronpy.features.standby.model import Bulletin, Inquiry, Promotion
-from dkronpy.features.standby.rules import Setback
-from dkronpy.features.standby.store import DeletionMarks, Pairings, bulletin, pairing_of
+from dkronpy.features.standby.model import Promotion, SyncRequest, SyncResponse
+from dkronpy.features.standby.replicator import StandbyReplicator
+from dkronpy.features.standby.rules import SyncFailure
+from dkronpy.features.standby.store import DeletionMarkerHooks, PairingWriter, build_sync_response, pairing_of
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 
@@ -80,7 +80,7 @@ class Node:
 
     def __init__(self, outside: Outside) -> None:
         self._outside = outside
-        self._spool: dict[Key, ExecutionStatus] = {}
+        self._spool: dict[ExecutionKey, ExecutionStatus] = {}
 
     def attach(self, leader: Leader) -> None:
         self._sessions = leader.sessions
@@ -91,22 +91,22 @@ class Node:
         pass
 
     def send(self, message: ToNode) -> None:
-        if isinstance(message, Orders):
+        if isinstance(message, DispatchBatch):
             for order in message.orders:
                 asyncio.get_running_loop().call_soon(self._start, order.key)
         elif isinstance(message, ResultsStored):
             for key in message.keys:
                 self._spool.pop(key, None)
 
-    def _start(self, key: Key) -> None:
+    def _start(self, key: ExecutionKey) -> None:
         outside, job, now = self._outside, key[0], time.time_ns()
         outside.starts.append((job, now))
         self._spool[key] = ExecutionStatus(key, now, 0, None)
-        self._sessions.receive(self, Started(key, now))
+        self._sessions.receive(self, ExecutionStarted(key, now))
         asyncio.get_running_loop().call_later(outside.takes.get(job, 1), self._end, key, now, job in outside.failing)
 
-    def _end(self, key: Key, started: int, fails: bool) -> None:
-        ended = Ended(key, State.FAILED if fails else State.SUCCESS, started, time.time_ns(), int(fails))
+    def _end(self, key: ExecutionKey, started: int, fails: bool) -> None:
+        ended = ExecutionEnded(key, State.FAILED if fails else State.SUCCESS, started, time.time_ns(), int(fails))
         self._spool[key] = ExecutionStatus(key, started, 0, ended)
         self._sessions.receive(self, ended)
 
@@ -118,38 +118,38 @@ class Region:
         self.outside = outside
         self.store, self.history, self.keys = MemoryStore(), MemoryHistory(), Keys("dkron", FEATURE_KINDS)
         self.mirror = Mirror(self.store, self.keys)
-        self._sealing = Sealing(lambda: [b"k" * 32])
+        self._sealing = SecretCipher(lambda: [b"k" * 32])
         self.catalog = Catalog(
             self.store,
             self.mirror,
             self.history,
             time.time_ns,
             self._sealing,
-            hooks=[DeletionMarks(), MoveWriteHooks()],
+            hooks=[DeletionMarkerHooks(), MigrationWriteHooks()],
         )
         writing = self.store, self.mirror, time.time_ns
-        self.pairings = Pairings(*writing)
-        self.channels = Channels(*writing, self._sealing, self.catalog.hooks)
-        self.silences = Silences(*writing, self.catalog.links)
-        self.alarms = Alarms(*writing)
-        self.views = SavedViews(*writing, self.catalog.hooks)
+        self.pairings = PairingWriter(*writing)
+        self.channels = ChannelWriter(*writing, self._sealing, self.catalog.hooks)
+        self.silences = SilenceWriter(*writing, self.catalog.links)
+        self.alarms = AlarmWriter(*writing)
+        self.views = SavedViewWriter(*writing, self.catalog.hooks)
         self._node = Node(outside)
         self.partner: Region | None = None
         self.reachable = True
         self._server: asyncio.Task[None] | None = None
 
-    async def exchange(self, inquiry: Inquiry) -> Bulletin | Setback:
+    async def exchange(self, inquiry: SyncRequest) -> SyncResponse | SyncFailure:
         """Answer the other cluster, as the API does."""
         if self._server is None or not self.reachable or pairing_of(self.mirror) is None:
-            return Setback("no answer", silent=True)
-        await self.pairings.meet(inquiry.stance)
-        answer = bulletin(self.mirror, pairing_of(self.mirror).value, inquiry, time.time_ns())
-        return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), Bulletin)
+            return SyncFailure("no answer", is_peer_down=True)
+        await self.pairings.step_down_if_needed(inquiry.stance)
+        answer = build_sync_response(self.mirror, pairing_of(self.mirror).value, inquiry, time.time_ns())
+        return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), SyncResponse)
 
     async def promote(self) -> None:
-        await self.pairings.ask(Promotion("ann"))
+        await self.pairings.request_promotion(Promotion("ann"))
         async with asyncio.timeout(25):
-            await self.pairings.until(lambda mine: not mine.dormant)
+            await self.pairings.wait_until(lambda mine: not mine.is_dormant)
 
     def start(self) -> None:
         self._server = asyncio.create_task(self._serve())
@@ -165,12 +165,12 @@ class Region:
     async def _serve(self) -> None:
         other = [] if self.partner is None else ["http://other.example"]
         settings = Settings(server=True, standby_of=other, notify_after="50s")
-        copier = Copier(self.store, self.mirror, time.time_ns, self._sealing)
-        liaison = Liaison(settings, self.catalog, self.pairings, copier, lambda: NODES, lambda: True)
+        copier = RecordCopier(self.store, self.mirror, time.time_ns, self._sealing)
+        liaison = StandbyReplicator(settings, self.catalog, self.pairings, copier, lambda: NODES, lambda: True)
         if self.partner is not None:
             liaison._partner = self.partner
-        epoch = await claim(self.store, self.keys, "s1", time.time_ns)
-        resources = Resources(
+        epoch = await claim_leadership(self.store, self.keys, "s1", time.time_ns)
+        resources = LeaderResources(
             store=self.store,
             keys=self.keys,
             mirror=self.mirror,
@@ -184,8 +184,8 @@ class Region:
             rng=random.Random(1),
             lost_after=120 * SECOND,
             holds_lease=lambda: True,
-            tasks=[partial(AlertTask, self._send), Reporter.of],
-            holder=StandbyHolder(self.mirror, liaison.find_role, liaison.from_other),
+            tasks=[partial(AlertTask, self._send), ReportTask.for_term],
+            suspension=StandbyHolder(self.mirror, liaison.determine_role, liaison.peer_updates),
         )
         async with asyncio.TaskGroup() as group:
             group.create_task(liaison.run())
@@ -194,9 +194,9 @@ class Region:
                 self._node.attach(leader)
                 await leader.run()
 
-    async def _send(self, id: str, notification: Notification) -> Delivery:
+    async def _send(self, id: str, notification: Notification) -> DeliveryResult:
         self.outside.messages.append(notification)
-        return Delivery(id, time.time_ns())
+        return DeliveryResult(id, time.time_ns())
 
 
 @asynccontextmanager
@@ -228,7 +228,7 @@ async def pair(outside: Outside) -> AsyncGenerator[tuple[Region, Region]]:
     """Yield a cluster that schedules, and its standby."""
     async with region(outside) as east, region(outside) as west:
         east.partner, west.partner = west, east
-        await east.pairings.begin(standby=False)
+        await east.pairings.create(standby=False)
         east.start()
         west.start()
         yield east, west

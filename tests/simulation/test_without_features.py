@@ -7,9 +7,10 @@ import time
 
 import pytest
 
-from dkronpy.core.model.job import Job, JobStatus
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 from tests.conftest import seeds
 from tests.simulation.core import test_scheduling
 from tests.simulation.regions import Node, Outside
@@ -34,7 +35,7 @@ async def test_jobs_run_are_recorded_and_leave_the_store() -> None:
         await asyncio.sleep(180)
 
         for job, states in (("parent", [State.SUCCESS] * 3), ("child", [State.FAILED] * 6)):
-            assert [one.state for one in (await bench.history.query(Query(job=job))).executions] == states
+            assert [one.state for one in (await bench.history.query(ExecutionQuery(job=job))).executions] == states
         mirror = bench.leader._resources.mirror
         assert not mirror.run_records
         child = mirror.states["child"].value

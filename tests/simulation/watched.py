@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 
 from dkronpy.core.model.auth.roles import Role
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.features.alerts.model.channel import Channel, Mail
-from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.state.outbox import Delivery, in_order
+from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order
 from tests.simulation.world import SECOND, SimulatedNode, World
 
 MAIL = Mail(("ops@example.com",))
@@ -30,22 +30,22 @@ class Watched(World):
     def channel(self, name: str, **fields: Any) -> None:
         self.store.channels[name] = Channel(**(fields if "apprise" in fields else {"mail": MAIL, **fields}))
         self.store.channels_changed[name] = self.now
-        if self.board is not None:
+        if self.scheduler is not None:
             self.alerts.set_channel(name, self.store.channels[name])
 
     def role(self, role: Role) -> None:
         self.store.roles[role.name] = role
-        if self.board is not None:
+        if self.scheduler is not None:
             self.alerts.set_role(role.name, role)
 
     def deliver(self) -> None:
         """Send what is due, as the notifier does. The leader may die between sending and its record."""
-        if self.board is None:
+        if self.scheduler is None:
             return
-        silenced = self.alerts.agenda.holds_back
+        silenced = self.alerts.pending.is_silenced
         unsent = {id: one for id, one in self.store.notifications.items() if not (one.ended or silenced(one, self.now))}
-        for id, notification in in_order(unsent, self.now):
-            if self.board is None:
+        for id, notification in due_in_send_order(unsent, self.now):
+            if self.scheduler is None:
                 return
             error = "it is broken" if notification.channel in self.broken else ""
             if not error:
@@ -53,18 +53,18 @@ class Watched(World):
             if self._chance(0.3):
                 self.crash()
             else:
-                self.alerts.outbox.deliveries.append(Delivery(id, self.now, error))
+                self.alerts.outbox.deliveries.append(DeliveryResult(id, self.now, error))
                 self.settle()
 
     def run(self, ns: int, tick: int = SECOND) -> None:
         end = self.now + ns
         while self.now < end:
-            if self.board is None:
+            if self.scheduler is None:
                 self.take_lead()
             self.advance(tick, tick)
             self.deliver()
 
-    def said(self, channel: str = "ops") -> list[list[tuple[str, Problem, bool]]]:
+    def said(self, channel: str = "ops") -> list[list[tuple[str, OutageKind, bool]]]:
         """Return what each message to a channel said: the jobs, their problems, and whether they work again."""
         return [
             [_said(s) for s in notification.subjects]
@@ -79,37 +79,37 @@ class Watched(World):
         self._set_alarm(name, msgspec.structs.replace(self.store.alarms[name], ended=self.now))
 
     def _set_alarm(self, name: str, alarm: Alarm) -> None:
-        assert self.board is not None
+        assert self.scheduler is not None
         self.store.alarms[name] = alarm
-        self.alerts.agenda.set_alarm(name, alarm, self.now)
+        self.alerts.pending.set_alarm(name, alarm, self.now)
 
     def silence(self, **fields: Any) -> str:
         """Add a silence, and return its id."""
         id = f"{self.now}-{len(self.store.silences)}"
         self.store.silences[id] = Silence(since=self.now, **fields)
-        if self.board is not None:
-            self.alerts.agenda.set_silence(id, self.store.silences[id], self.now)
+        if self.scheduler is not None:
+            self.alerts.pending.set_silence(id, self.store.silences[id], self.now)
         return id
 
     def unsilence(self, id: str) -> None:
         del self.store.silences[id]
-        if self.board is not None:
-            self.alerts.agenda.set_silence(id, None, self.now)
+        if self.scheduler is not None:
+            self.alerts.pending.set_silence(id, None, self.now)
 
     def cut_off(self, name: str) -> SimulatedNode:
         """Take a node away, and return it for `reconnect`."""
-        assert self.board is not None
-        del self.board.spools[name]
+        assert self.scheduler is not None
+        del self.scheduler.spools[name]
         node = self.nodes.pop(name)
-        self.board.members = self.members()
+        self.scheduler.members = self.members()
         return node
 
     def reconnect(self, node: SimulatedNode) -> None:
-        assert self.board is not None
+        assert self.scheduler is not None
         self.nodes[node.name] = node
-        self.board.members = self.members()
+        self.scheduler.members = self.members()
         self._attach(node)
 
 
-def _said(subject: Subject) -> tuple[str, Problem, bool]:
+def _said(subject: NotificationSubject) -> tuple[str, OutageKind, bool]:
     return subject.name, subject.outage.problem, subject.outage.ended > 0

@@ -1,4 +1,4 @@
-"""A cluster of one leader and some nodes on a virtual clock, without I/O: the real board and plans, with dictionaries
+"""A cluster of one leader and some nodes on a virtual clock, without I/O: the real scheduler and plans, with dictionaries
 as the store and the history. One seed decides everything that goes wrong between a plan and its effects: the leader
 dies before or after a commit, reports arrive late or twice, nodes lose their session, edits are seen late."""
 
@@ -12,27 +12,29 @@ from typing import Any, TypeVar
 import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.cluster.leader.commit import operations_of
+from dkronpy.cluster.leader.commit import step_to_operations
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
-from dkronpy.core.model.nodes.member import EXECUTORS, Member
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Inventory, Key, Started
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ExecutionStatus, Inventory
 from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.external_runs import HostReport
-from dkronpy.core.planner.board import Board, Snapshot
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import (
     adopted_definitions,
+    correct_edits,
     correct_job,
-    corrected_edits,
     correction_time,
-    rewound,
-    rewound_cursor,
+    rewind_cursor,
+    rewind_time,
     with_revision,
 )
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -40,11 +42,11 @@ from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm, Notification
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.observer import AlertObserver
-from dkronpy.features.alerts.state.alerts import Alerts
+from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.outbox import Outbox
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.history.rules import deleted, keeps
-from dkronpy.storage.store.contract import MAX_PARTS, Guard, check_size
+from dkronpy.storage.history.rules import is_deleted_until, should_keep_stored
+from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, Guard, check_size
 
 SECOND = 1_000_000_000
 _KEYS = Keys("dkron", FEATURE_KINDS)
@@ -63,7 +65,7 @@ class Records:
     triggers: dict[tuple[str, int], TriggerRecord] = field(default_factory=dict)
     reports: dict[tuple[str, str], HostReport] = field(default_factory=dict)
     imported: dict[str, ImportedRuns] = field(default_factory=dict)
-    kills: dict[Key, str] = field(default_factory=dict)
+    kills: dict[ExecutionKey, str] = field(default_factory=dict)
     cursor: Cursor | None = None
     pause: Pause | None = None
     limits: dict[str, int] = field(default_factory=dict)
@@ -75,7 +77,7 @@ class Records:
     notifications: dict[str, Notification] = field(default_factory=dict)
     alarms: dict[str, Alarm] = field(default_factory=dict)
     silences: dict[str, Silence] = field(default_factory=dict)
-    node_limits: dict[str, Limits] = field(default_factory=dict)
+    node_limits: dict[str, NodeLimits] = field(default_factory=dict)
 
 
 @dataclass
@@ -83,13 +85,13 @@ class SimulatedNode:
     """A node with a spool. It never starts an execution twice, and keeps results that are not stored yet."""
 
     name: str
-    starts: dict[Key, int] = field(default_factory=dict)
-    running: dict[Key, int] = field(default_factory=dict)
+    starts: dict[ExecutionKey, int] = field(default_factory=dict)
+    running: dict[ExecutionKey, int] = field(default_factory=dict)
     """Executions in flight, with the time when they end."""
-    killed: set[Key] = field(default_factory=set)
-    ended: dict[Key, Ended] = field(default_factory=dict)
-    recorded: set[Key] = field(default_factory=set)
-    limits: Limits = NO_LIMITS
+    killed: set[ExecutionKey] = field(default_factory=set)
+    ended: dict[ExecutionKey, ExecutionEnded] = field(default_factory=dict)
+    recorded: set[ExecutionKey] = field(default_factory=set)
+    limits: NodeLimits = NO_LIMITS
 
 
 class World:
@@ -100,14 +102,14 @@ class World:
         self.rng = random.Random(seed)
         self.now = start * SECOND
         self.store = Records()
-        self.history: dict[Key, Execution] = {}
+        self.history: dict[ExecutionKey, Execution] = {}
         self.nodes = {f"n{i}": SimulatedNode(f"n{i}") for i in range(1, nodes + 1)}
         self.faults = faults
         self.drained: set[str] = set()
         self.executors: dict[str, str] = {}
         """What nodes announce that they can run."""
-        self.board: Board | None = None
-        self.unseen: list[tuple[int, Callable[[Board], None]]] = []
+        self.scheduler: SchedulerState | None = None
+        self.unseen: list[tuple[int, Callable[[SchedulerState], None]]] = []
         """Changes to the store that the leader's watch has not delivered yet, with the earliest time for that."""
         self.lag = 0
         """By how much (ns) the watch may lag."""
@@ -123,7 +125,7 @@ class World:
         self.fail_rate = 0.3
         self.duration = 3 * SECOND
         self.leaders = 0
-        self.max_parts = MAX_PARTS if seed % 2 else 4 * MAX_PARTS
+        self.max_parts = MAX_COMMIT_PARTS if seed % 2 else 4 * MAX_COMMIT_PARTS
         """Those of the store."""
 
     # ---- what users do
@@ -148,9 +150,9 @@ class World:
 
     def _edit(self, name: str, edit: Edit) -> None:
         self.store.edits.setdefault(name, []).append(edit)
-        self._watched(lambda board: board.inbox.edits.append((name, edit)))
+        self._watched(lambda scheduler: scheduler.inbox.edits.append((name, edit)))
 
-    def _watched(self, tell: Callable[[Board], None]) -> None:
+    def _watched(self, tell: Callable[[SchedulerState], None]) -> None:
         """Let the leader's watch deliver a change, in order."""
         seen = self.now + (self.rng.randrange(self.lag) if self.lag else 0)
         self.unseen.append((max(seen, self.unseen[-1][0] if self.unseen else 0), tell))
@@ -166,22 +168,22 @@ class World:
         return group
 
     def _watch_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
-        self._watched(lambda board: board.inbox.triggers.append((name, group, record)))
+        self._watched(lambda scheduler: scheduler.inbox.triggers.append((name, group, record)))
 
     def cancel(self, name: str, group: int) -> None:
         """Cancel a trigger that has not been carried out yet."""
         self.kill((name, group, 0, ""), by="me")
 
-    def kill(self, key: Key, *, by: str) -> None:
+    def kill(self, key: ExecutionKey, *, by: str) -> None:
         """End an execution."""
         self.store.kills[key] = by
-        self._watched(lambda board: board.inbox.kills.append((key, by)))
+        self._watched(lambda scheduler: scheduler.inbox.kills.append((key, by)))
 
     def limit(self, group: str, places: int) -> None:
         """Define a concurrency group."""
         self.store.limits[group] = places
-        if self.board is not None:
-            self.board.queue.limit(group, places)
+        if self.scheduler is not None:
+            self.scheduler.queue.set_limit(group, places)
 
     def pause(self, on: bool) -> None:
         old = self.store.pause
@@ -189,14 +191,14 @@ class World:
             self.store.pause = Pause(self.now)
         elif old is not None:
             self.store.pause = msgspec.structs.replace(old, until=self.now)
-        if self.board is not None:
-            self.board.pause = self.store.pause
+        if self.scheduler is not None:
+            self.scheduler.pause = self.store.pause
 
     def backfill(self, name: str, wanted: Backfill) -> None:
         """Start a backfill, or change the existing one."""
         self.store.backfills[name] = wanted
-        if self.board is not None:
-            self.board.inbox.backfills.append((name, wanted))
+        if self.scheduler is not None:
+            self.scheduler.inbox.backfills.append((name, wanted))
 
     def calendar(self, name: str, calendar: Calendar | None) -> None:
         held = self.store.calendars.get(name)
@@ -204,13 +206,13 @@ class World:
         since = self.now if not revisions else max(self.now, revisions[-1].since + 1)
         revision = CalendarRevision(since, calendar=calendar)
         self.store.calendars[name] = CalendarRecord((*revisions, revision))
-        if self.board is not None:
-            self.board.exclusions = Exclusions(dict(self.store.calendars))
+        if self.scheduler is not None:
+            self.scheduler.exclusions = Exclusions(dict(self.store.calendars))
 
     # ---- leaders
 
     def take_lead(self) -> None:
-        """Load a board and lead. A leader that waits for its clock, or dies during the correction, doesn't get that
+        """Load a scheduler state and lead. A leader that waits for its clock, or dies during the correction, doesn't get that
         far."""
         store = self.store
         self._told = self.clock_off
@@ -230,9 +232,9 @@ class World:
                 if owed and owed[-1].since > adopted:
                     edits[name] = owed
         self.unseen.clear()
-        executions = [execution for record in store.runs.values() for execution in record.unpacked()]
-        board = Board(
-            Snapshot(
+        executions = [execution for record in store.runs.values() for execution in record.unpack()]
+        scheduler = SchedulerState(
+            SchedulerSnapshot(
                 jobs=dict(store.jobs),
                 states=dict(store.states),
                 executions=executions,
@@ -243,7 +245,7 @@ class World:
                 edits=edits,
                 cursor=store.cursor or Cursor(self.leader_now),
                 pause=store.pause,
-                limits=dict(store.limits),
+                group_limits=dict(store.limits),
                 calendars=dict(store.calendars),
                 backfills=dict(store.backfills),
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
@@ -253,22 +255,22 @@ class World:
             rng=self.rng,
             now=self.leader_now,
         )
-        self.add_features(board)
-        board.members = self.members()
-        board.drained = self.drained
-        self.board = board
-        for execution in board.unarchived:
+        self.add_features(scheduler)
+        scheduler.members = self.members()
+        scheduler.drained = self.drained
+        self.scheduler = scheduler
+        for execution in scheduler.unarchived:
             self._archive(execution)
         for node in self.nodes.values():
             self._attach(node)
 
-    def add_features(self, board: Board) -> None:
+    def add_features(self, scheduler: SchedulerState) -> None:
         store = self.store
         outbox = Outbox(store.channels, store.notifications, store.channels_changed)
-        self.alerts = Alerts(
-            board, outbox, roles=store.roles, alarms=store.alarms, silences=store.silences, after=60 * SECOND
+        self.alerts = AlertState(
+            scheduler, outbox, roles=store.roles, alarms=store.alarms, silences=store.silences, after=60 * SECOND
         )
-        board.observer = AlertObserver(self.alerts)
+        scheduler.observer = AlertObserver(self.alerts)
 
     @property
     def leader_now(self) -> int:
@@ -284,13 +286,15 @@ class World:
         store = self.store
         for name in sorted({*store.jobs, *store.states}):
             state, edits = store.states.get(name, JobState()), store.edits.get(name, [])
-            groups = [Run(record.unpacked(), record.children) for key, record in store.runs.items() if key[0] == name]
-            records = [e for key, e in self.history.items() if key[0] == name and max(e.group, e.last) >= rewound(now)]
+            groups = [Run(record.unpack(), record.children) for key, record in store.runs.items() if key[0] == name]
+            records = [
+                e for key, e in self.history.items() if key[0] == name and max(e.group, e.last) >= rewind_time(now)
+            ]
             held = adopted_definitions(state, store.jobs.get(name), edits)
             found = correct_job(name, state, held, groups, records, cursor, now)
             if name in store.states:
                 store.states[name] = found.state
-            for old, edit in corrected_edits(edits, max(now, self.leader_now)).items():
+            for old, edit in correct_edits(edits, max(now, self.leader_now)).items():
                 if self._chance(0.02):
                     return False
                 store.edits[name] = sorted(
@@ -308,27 +312,27 @@ class World:
             if self._chance(0.02):
                 return False
             _apply(self.history, found.records)
-        store.cursor = rewound_cursor(cursor, now)
+        store.cursor = rewind_cursor(cursor, now)
         return True
 
     def crash(self) -> None:
         """Kill the leader. The store and the nodes stay."""
-        self.board = None
+        self.scheduler = None
 
     def members(self) -> list[Member]:
-        announced = {name: {EXECUTORS: executors} for name, executors in self.executors.items()}
+        announced = {name: {EXECUTORS_TAG: executors} for name, executors in self.executors.items()}
         return [Member(name, "127.0.0.1", 8946, {"node": name} | announced.get(name, {})) for name in self.nodes]
 
     def _attach(self, node: SimulatedNode) -> None:
-        assert self.board is not None
+        assert self.scheduler is not None
         runs = [ExecutionStatus(key, node.starts[key], 0, None) for key in node.running]
         runs += [
             ExecutionStatus(key, ended.started, 0, ended)
             for key, ended in node.ended.items()
             if key not in node.recorded
         ]
-        spool = self.board.spools[node.name] = f"spool-{node.name}"
-        self.board.inbox.inventories.append((node.name, Inventory(spool, tuple(runs), limits=node.limits)))
+        spool = self.scheduler.spools[node.name] = f"spool-{node.name}"
+        self.scheduler.inbox.inventories.append((node.name, Inventory(spool, tuple(runs), limits=node.limits)))
 
     # ---- time
 
@@ -342,19 +346,19 @@ class World:
     def step(self) -> bool:
         """Plan, commit and carry out one step. Return false if there was nothing to do. A fault may kill the leader at
         any point."""
-        if self.board is None:
+        if self.scheduler is None:
             return False
-        board = self.board
+        scheduler = self.scheduler
         while self.unseen and self.unseen[0][0] <= self.now and self.rng.random() < (0.7 if self.faults else 1.0):
-            self.unseen.pop(0)[1](board)
+            self.unseen.pop(0)[1](scheduler)
         if abs(self.clock_off - self._told) > SECOND:  # the clock was set
             self.crash()
             self.take_lead()
-            return self.board is not None
-        step = plan(board, self.leader_now, self.max_parts - 3)
+            return self.scheduler is not None
+        step = plan(scheduler, self.leader_now, self.max_parts - 3)
         if step is None:
             return False
-        check_size(_GUARDS, operations_of(step, _KEYS), self.max_parts)
+        check_size(_GUARDS, step_to_operations(step, _KEYS), self.max_parts)
         if self._chance(0.02):
             self.crash()  # before the commit
             return False
@@ -382,9 +386,9 @@ class World:
         _apply(store.runs, step.runs)
         _apply(store.states, step.states)
         _apply(store.triggers, step.triggers)
-        _apply(store.notifications, step.written("notifications"))
-        _apply(store.node_limits, step.written("limits"))
-        for kind, id in step.done:
+        _apply(store.notifications, step.records_of_kind("notifications"))
+        _apply(store.node_limits, step.records_of_kind("limits"))
+        for kind, id in step.handled_requests:
             if kind in ("kills", "silences"):
                 getattr(store, kind).pop(id, None)
             else:
@@ -403,10 +407,10 @@ class World:
         """Called after every commit."""
 
     def _carry_out(self, step: Step) -> None:
-        assert self.board is not None
-        for dispatch in step.orders:
-            node = self.nodes[dispatch.order.node]
-            key = dispatch.order.key
+        assert self.scheduler is not None
+        for dispatch in step.dispatches:
+            node = self.nodes[dispatch.dispatch.node]
+            key = dispatch.dispatch.key
             assert dispatch.spool == f"spool-{node.name}"
             if key in node.starts:
                 assert key in node.running or key in node.ended, (
@@ -415,7 +419,7 @@ class World:
                 continue
             node.starts[key] = self.now
             node.running[key] = self.now + self.rng.randrange(0, 2 * self.duration + 1)
-            self.board.inbox.started[key] = Started(key, self.now)
+            self.scheduler.inbox.started[key] = ExecutionStarted(key, self.now)
         for kill in step.kills:
             node = self.nodes[kill.key[3]]
             if kill.key in node.running:
@@ -431,24 +435,26 @@ class World:
             self._purge(name, until)
 
     def _archive(self, execution: Execution) -> None:
-        assert self.board is not None
+        assert self.scheduler is not None
         old = self.history.get(execution.key)
-        if old is None or not keeps(old, execution):
-            assert old is None or old.state is State.LOST or execution.outline == old, f"{old} became {execution}"
+        if old is None or not should_keep_stored(old, execution):
+            assert old is None or old.state is State.LOST or execution.without_details == old, (
+                f"{old} became {execution}"
+            )
             self.history[execution.key] = execution
-        self.board.inbox.stored.append(execution)
+        self.scheduler.inbox.archived.append(execution)
 
-    def _record(self, key: Key) -> None:
+    def _record(self, key: ExecutionKey) -> None:
         if key[3] in self.nodes and not self._chance(0.05):
             self.nodes[key[3]].recorded.add(key)
 
     def _purge(self, name: str, until: int) -> None:
-        assert self.board is not None
+        assert self.scheduler is not None
         for key, execution in list(self.history.items()):
-            if key[0] == name and deleted(execution, until):
+            if key[0] == name and is_deleted_until(execution, until):
                 self.purged(self.history.pop(key))
         self.store.edits[name] = [edit for edit in self.store.edits[name] if edit.since > until]
-        self.board.inbox.purged.append(name)
+        self.scheduler.inbox.purged.append(name)
 
     def purged(self, execution: Execution) -> None:
         """Called with every execution that is deleted with its job."""
@@ -461,16 +467,16 @@ class World:
                 del node.running[key]
                 failed = State.KILLED if key in node.killed else State.FAILED
                 state = failed if key in node.killed or self.rng.random() < self.fail_rate else State.SUCCESS
-                node.ended[key] = Ended(key, state, node.starts[key], end, 0 if state is State.SUCCESS else 1)
+                node.ended[key] = ExecutionEnded(key, state, node.starts[key], end, 0 if state is State.SUCCESS else 1)
                 self._report(node.ended[key])
                 if self._chance(0.1):
                     self._report(node.ended[key])
-            if self.board is not None and self._chance(0.02):
+            if self.scheduler is not None and self._chance(0.02):
                 self._attach(node)
 
-    def _report(self, ended: Ended) -> None:
-        if self.board is not None and not self._chance(0.02):
-            self.board.inbox.ended.append(ended)
+    def _report(self, ended: ExecutionEnded) -> None:
+        if self.scheduler is not None and not self._chance(0.02):
+            self.scheduler.inbox.ended.append(ended)
 
 
 K = TypeVar("K")

@@ -30,7 +30,7 @@ from setproctitle import setproctitle
 from dkronpy.cluster.node import runner_client
 from dkronpy.executors import found
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.shell import inherited
+from dkronpy.runner.shell import strip_own_settings
 
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
@@ -120,7 +120,7 @@ def dkron(*words: str, env: Mapping[str, str] | None = None, code: int = 0) -> s
 
 def start_runner(spool: Path) -> list[str]:
     """Do what `runner_client._start_runner` does, with a fork."""
-    done = run(["dkronpy.runner", "--spool", str(spool.absolute())], inherited(os.environ))
+    done = run(["dkronpy.runner", "--spool", str(spool.absolute())], strip_own_settings(os.environ))
     if done.returncode:
         raise RunnerError(done.stderr.strip())
     return done.stdout.split()
@@ -162,7 +162,7 @@ def _serve(descriptor: int, library: str) -> None:
         for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
             if not module.name.endswith(".__main__"):
                 importlib.import_module(module.name)
-    for name in found._OWN:
+    for name in found._BUILT_IN_CLASSES:
         found.find(name)
     runner_client._start_runner = start_runner
     gc.freeze()

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from dkronpy.api.openapi import document
+from dkronpy.api.openapi import find_openapi_file
 
 METHODS = ("get", "put", "post", "patch", "delete")
 
@@ -29,7 +29,7 @@ class Operation:
 
 def specification() -> dict[str, Any]:
     """Return the content of openapi.yaml."""
-    return yaml.load(document().read_bytes(), yaml.CSafeLoader)
+    return yaml.load(find_openapi_file().read_bytes(), yaml.CSafeLoader)
 
 
 @cache

@@ -269,7 +269,7 @@ class Agent:
 
         def look() -> Any:
             found = self.executions(name, f"&group={group}")
-            return found[-1] if found and State(found[-1]["state"]).final else None
+            return found[-1] if found and State(found[-1]["state"]).is_final else None
 
         return until(look, within, f"group {group} of {name} ends")
 

@@ -8,18 +8,18 @@ import time
 from collections.abc import Callable, Sequence
 
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.election.claims import Claims
-from dkronpy.cluster.election.election import Election, ElectionConnections, Message, peers
-from dkronpy.cluster.election.leadership import Leadership, Term
-from dkronpy.cluster.election.raft import TICK
+from dkronpy.cluster.election.claims import ClaimPolicy
+from dkronpy.cluster.election.election import Election, ElectionConnections, RaftMessage, describe_peers
+from dkronpy.cluster.election.leadership import Leadership, RunnableTerm
+from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS
 from dkronpy.cluster.replication.server import Replication
-from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member, MemberStatus, Peer
 from dkronpy.core.model.records import Epoch
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.store.contract import Store
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 
 class Candidacy:
@@ -37,12 +37,14 @@ class Candidacy:
         replication: Replication | None,
         *,
         unable: Callable[[], str | None],
-        begin: Callable[[Versioned[Epoch]], Term],
-        claims: Claims,
+        begin: Callable[[Versioned[Epoch]], RunnableTerm],
+        claims: ClaimPolicy,
     ) -> None:
         def new_leadership(election: Election | None) -> Leadership:
             name, keys = settings.node_name, mirror.keys
-            return Leadership(name, store, keys, mirror, election=election, unable=unable, begin=begin, claims=claims)
+            return Leadership(
+                name, store, keys, mirror, election=election, why_ineligible=unable, create_term=begin, claims=claims
+            )
 
         self._name = settings.node_name
         self._expected_servers = settings.bootstrap_expect
@@ -57,33 +59,35 @@ class Candidacy:
         self.leadership = new_leadership(None)
         mirror.subscribe(self._watch_lease, mirror.keys.lease)
 
-    def _watch_lease(self, _: Sequence[Change]) -> None:
+    def _watch_lease(self, _: Sequence[RecordChange]) -> None:
         """Record the leader's renewals while the leadership task isn't running, such as while this server still copies
         the run history. The server would otherwise report that nobody leads."""
         if self._task is None or self._task.done():
-            self._claims.saw(time.monotonic())
+            self._claims.record_watch_event(time.monotonic())
 
-    async def run(self, dialer: Dialer, keys: Keys) -> None:
+    async def run(self, dialer: Dialer, keys: KeyProvider) -> None:
         """Take part in elections until `stop`, except while the replication bars this server from leading."""
         while not self._stopping:
             self._election = None
-            if self._replication is not None and self._replication.barred:
-                await asyncio.sleep(TICK)
+            if self._replication is not None and self._replication.ineligible_reason:
+                await asyncio.sleep(TICK_INTERVAL_SECONDS)
                 continue
             if self._is_store_shared:
                 self._election = self._new_election(dialer, keys)
             self.leadership = self._new_leadership(self._election)
             async with asyncio.TaskGroup() as group:
-                self._task = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
+                self._task = start_critical_task(
+                    group, self.leadership.run(), "leadership", may_end=lambda: self._stopping
+                )
 
-    def begin_elections(self, dialer: Dialer, keys: Keys) -> None:
+    def begin_elections(self, dialer: Dialer, keys: KeyProvider) -> None:
         """Begin to hold elections, because other servers now share this server's store. A current leader keeps
         leading."""
         if self._task is not None and not self._task.done():
             self._election = self._new_election(dialer, keys)
             self.leadership.share_store(self._election)
 
-    def _new_election(self, dialer: Dialer, keys: Keys) -> Election:
+    def _new_election(self, dialer: Dialer, keys: KeyProvider) -> Election:
         connections = ElectionConnections(
             dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
         )
@@ -101,10 +105,10 @@ class Candidacy:
         self._stopping = True
         self.leadership.stop()
 
-    def received(self, peer: str, message: Message) -> None:
+    def on_message(self, peer: str, message: RaftMessage) -> None:
         """Handle another server's message about the election."""
         if self._election is not None:
-            self._election.received(peer, message)
+            self._election.handle_message(peer, message)
 
     @property
     def fault(self) -> str | None:
@@ -114,14 +118,14 @@ class Candidacy:
     def other_leader(self) -> str | None:
         """Return the leader if it is another server, as far as this server knows."""
         epoch = self._mirror.epoch
-        follows = self._is_store_shared and self._claims.follows(time.monotonic())
+        follows = self._is_store_shared and self._claims.is_following_leader(time.monotonic())
         return epoch.value.node if epoch is not None and follows and epoch.value.node != self._name else None
 
     def describe_missing_leader(self) -> str:
         """Explain to users what it means that this server knows no leader."""
         if self._replication is not None:
-            own_cluster = self._replication.here.membership.cluster
-            for leader in self._replication.leaders():
+            own_cluster = self._replication.context.membership.cluster
+            for leader in self._replication.other_leaders():
                 if own_cluster in ("", leader.cluster):  # another cluster's leader runs other jobs
                     return f"this server does not follow the leader, {leader.name}: runs start without it"
         # A server whose copy of the store is out of date can't be sure that nobody leads.
@@ -137,13 +141,17 @@ class Candidacy:
 
     def peers(self) -> list[Peer]:
         """Return the state of each server in the election, as this server sees it."""
-        return peers(self.servers(), {self._name}, self._name) if self._election is None else self._election.peers()
+        return (
+            describe_peers(self.servers(), {self._name}, self._name)
+            if self._election is None
+            else self._election.peers()
+        )
 
     @property
     def _is_store_shared(self) -> bool:
         """Whether other servers may use this server's store."""
-        return self._replication is None or not self._replication.alone
+        return self._replication is None or not self._replication.is_alone
 
     def _voters(self) -> set[str] | None:
         """Return the names of the servers that share the embedded store, or None with an external store."""
-        return None if self._replication is None else {self._name, *self._replication.here.membership.voters}
+        return None if self._replication is None else {self._name, *self._replication.context.membership.voters}

@@ -11,34 +11,34 @@ from typing import Any
 
 from aiohttp import web
 
-from dkronpy.agent.checkup import Checkup
+from dkronpy.agent.diagnostics import NodeDiagnostics
 from dkronpy.agent.server.candidacy import Candidacy
 from dkronpy.agent.server.clock import ServerClock
 from dkronpy.agent.server.risks import ServerRisks
 from dkronpy.agent.server.storage import ServerStorage
 from dkronpy.agent.status import log_cluster
-from dkronpy.agent.zones import ZoneKeeper
-from dkronpy.api.app import application
-from dkronpy.api.base.context import Cluster, Services
-from dkronpy.api.base.job_json import JobJson
+from dkronpy.agent.zones import ClusterZoneKeeper
+from dkronpy.api.app import create_application
+from dkronpy.api.base.context import ApiCluster, Services
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election import election as election_connections
-from dkronpy.cluster.election.claims import Claims
+from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.leader.failure_log import FailureLog
-from dkronpy.cluster.leader.resources import Holder, Resources
+from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
 from dkronpy.cluster.leader.term import LeaderTerm
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.metrics.gauges import ClusterGauges
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.replication.history import history as replicated
-from dkronpy.cluster.replication.server import Neighbours
+from dkronpy.cluster.replication.server import ReplicationDependencies
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch
-from dkronpy.features.feature import Feature, Host
+from dkronpy.features.feature import Feature, FeatureHost
 from dkronpy.storage.catalog.mirror import Versioned
 
 
@@ -59,7 +59,7 @@ class Server:
         gossip: Gossip,
         publish_tags: Callable[[], None],
         dialer: Dialer,
-        diagnostics: Checkup,
+        diagnostics: NodeDiagnostics,
         features: Sequence[type[Feature]],
     ) -> None:
         self._settings = settings
@@ -74,32 +74,32 @@ class Server:
         initial = settings()
         self._clock = ServerClock(initial.node_name, dialer, rpc_keys, lambda: self.candidacy.servers(), metrics)
 
-        def connect_replication(history: replicated.ReplicatedHistory | None) -> Neighbours:
-            return Neighbours(
+        def connect_replication(history: replicated.ReplicatedHistory | None) -> ReplicationDependencies:
+            return ReplicationDependencies(
                 history,
                 gossip,
-                leading=self.leading,
+                is_leader=self.is_leader,
                 faults=diagnostics.faults,
-                moved=self._on_store_moved,
-                grown=self._on_store_grown,
-                seated=members_changed.set,
-                reviewed=self._on_store_reviewed,
+                on_store_replaced=self._on_store_moved,
+                on_moved_to_etcd=self._on_store_grown,
+                on_voters_changed=members_changed.set,
+                on_eligibility_changed=self._on_store_reviewed,
             )
 
         self._storage = storage = ServerStorage(
-            settings, features, nodes, gossip, metrics, self._clock.now, self.leading, connect_replication
+            settings, features, nodes, gossip, metrics, self._clock.now, self.is_leader, connect_replication
         )
         self.mirror = storage.mirror
         self.replication = storage.replication
-        self._job_json = JobJson(self.mirror, time.time_ns)
-        metrics.registry.register(ClusterGauges(self.leading, self.mirror, nodes, self._node_offsets, time.time_ns))
-        self._zone = ZoneKeeper(initial.node_name, self.mirror, storage.catalog.zones, nodes)
+        self._job_json = JobJsonCache(self.mirror, time.time_ns)
+        metrics.registry.register(ClusterGauges(self.is_leader, self.mirror, nodes, self._node_offsets, time.time_ns))
+        self._zone = ClusterZoneKeeper(initial.node_name, self.mirror, storage.catalog.zones, nodes)
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
         self._waiting = asyncio.Event()
         """A feature sets this event if it has to wait for other servers before it is ready."""
-        claims = Claims(time.monotonic(), self._rng)
+        claims = ClaimPolicy(time.monotonic(), self._rng)
         self.candidacy = Candidacy(
             initial,
             storage.store,
@@ -111,7 +111,7 @@ class Server:
             claims=claims,
         )
         # Features, such as alerts, only reach the server through this object.
-        host = Host(
+        host = FeatureHost(
             settings=settings,
             store=storage.store,
             mirror=self.mirror,
@@ -122,25 +122,25 @@ class Server:
             local_now=time.time_ns,
             dialer=dialer,
             rpc_keys=rpc_keys,
-            broadcast=gossip.event,
+            broadcast=gossip.send_event,
             members=all_members,
             nodes=nodes,
-            targets=lambda: self.limited(self._list_targets()),
+            targets=lambda: self.add_limits(self._list_targets()),
             leader=self.leader,
-            leading=self.leading,
-            held=lambda: bool(self._holder.reason),
+            is_leader=self.is_leader,
+            is_scheduling_held=lambda: bool(self._holder.reason),
             resign=self._resign,
             waiting=self._waiting,
             checks=diagnostics.checks,
             faults=diagnostics.faults,
-            report=diagnostics.report,
-            offsets=self._node_offsets,
-            failing_members=storage.list_failing_members,
+            all_faults=diagnostics.report,
+            clock_offsets=self._node_offsets,
+            failing_store_members=storage.list_failing_members,
         )
         self.features = host.build(features)
         # A feature can put all scheduling on hold, as a standby cluster does.
         holders = (feature.holder for feature in self.features if feature.holder is not None)
-        self._holder: Holder = next(holders, Holder())
+        self._holder: FireSuspension = next(holders, FireSuspension())
         risks = ServerRisks(
             host, storage.store, self.replication, storage.audit_archive, self._zone, self._clock.offsets
         )
@@ -153,29 +153,31 @@ class Server:
             stack.push_async_callback(feature.close)
         await self._storage.open(stack, self._dialer)
 
-    async def ready(self) -> None:
+    async def wait_until_ready(self) -> None:
         """Wait until this server has the cluster's records and its history, and each feature is ready. Raises
         StartError."""
         await self._storage.wait_until_loaded()
         for feature in self.features:
-            await feature.ready()
+            await feature.wait_until_ready()
 
-    async def needs_others(self) -> None:
+    async def wait_until_peers_needed(self) -> None:
         """Wait until it is clear that this server can't become ready without other servers."""
         if self.replication is None or await self.replication.starts_alone():
             await self._waiting.wait()
 
-    def waits_for(self) -> str:
+    def describe_wait(self) -> str:
         """Return why this server is not ready."""
         store = None if self.replication is None else self.replication.fault()
         return store or self._find_feature_blocker() or "this server is starting"
 
-    def lanes(self) -> dict[str, Handler]:
+    def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers that a server adds to the RPC port, by path."""
         settings, keys = self._settings(), self._rpc_keys
         return {
-            election_connections.PATH: election_connections.handler(settings.node_name, keys, self.candidacy.received),
-            **{path: handler for feature in self.features for path, handler in feature.lanes.items()},
+            election_connections.PATH: election_connections.handler(
+                settings.node_name, keys, self.candidacy.on_message
+            ),
+            **{path: handler for feature in self.features for path, handler in feature.rpc_handlers.items()},
             **self._storage.rpc_handlers(),
         }
 
@@ -185,7 +187,7 @@ class Server:
         """React after the replication has checked the other servers, which may bar this server from leading."""
         assert self.replication is not None, "only an embedded store is reviewed"
         self._publish_tags()
-        if self.replication.barred:
+        if self.replication.ineligible_reason:
             self.candidacy.restart()
 
     def _on_store_moved(self) -> None:
@@ -199,7 +201,7 @@ class Server:
 
     def _list_targets(self) -> Sequence[Member]:
         """Return the nodes that may get runs from this server."""
-        return self._nodes() if self.replication is None else self.replication.nodes(self._nodes())
+        return self._nodes() if self.replication is None else self.replication.filter_schedulable_nodes(self._nodes())
 
     # ---- leading
 
@@ -208,18 +210,18 @@ class Server:
         await self.candidacy.run(self._dialer, self._rpc_keys)
 
     def _why_cannot_lead(self) -> str | None:
-        replication = None if self.replication is None else self.replication.unable()
+        replication = None if self.replication is None else self.replication.why_unfit_to_lead()
         return self.mirror.fault or self._clock.fault() or replication or self._find_feature_blocker()
 
     def _find_feature_blocker(self) -> str | None:
-        return next(filter(None, (feature.hindrance() for feature in self.features)), None)
+        return next(filter(None, (feature.leadership_blocker() for feature in self.features)), None)
 
     def _resign(self) -> None:
         if self.candidacy.leadership.epoch:
             self.candidacy.restart()
 
     def _begin_term(self, epoch: Versioned[Epoch]) -> LeaderTerm:
-        resources = Resources(
+        resources = LeaderResources(
             store=self._storage.store,
             keys=self.mirror.keys,
             mirror=self.mirror,
@@ -236,9 +238,9 @@ class Server:
             compare_clock=self._clock.check,
             suspected=self._suspected,
             tasks=[task for feature in self.features for task in feature.term_tasks],
-            holder=self._holder,
+            suspension=self._holder,
         )
-        store = None if self.replication is None else self.replication.here.membership.store_id
+        store = None if self.replication is None else self.replication.context.membership.store_id
         self._term = LeaderTerm(
             resources, epoch, self._node, self._dialer, self._rpc_keys, self._members_changed, store
         )
@@ -246,19 +248,19 @@ class Server:
 
     def _node_offsets(self) -> Mapping[str, float]:
         """Return by how many seconds each node's clock is ahead. Only the leader measures that."""
-        return self._term.clocks.offsets if self._term is not None and self.leading() else {}
+        return self._term.clocks.offsets if self._term is not None and self.is_leader() else {}
 
     # ---- the cluster, for the API
 
-    def limited(self, members: Sequence[Member]) -> Sequence[Member]:
+    def add_limits(self, members: Sequence[Member]) -> Sequence[Member]:
         """Add to each member its stored limits: the users, executors and commands that it allows."""
         return with_limits(members, self.mirror.node_limits)
 
     def leader(self) -> str | None:
         """Return the name of the leader, as far as this server knows."""
-        return self._settings().node_name if self.leading() else self.candidacy.other_leader()
+        return self._settings().node_name if self.is_leader() else self.candidacy.other_leader()
 
-    def leading(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether this server leads and is ready to schedule jobs."""
         return self.candidacy.leadership.epoch > 0 and self._term is not None and self._term.leader is not None
 
@@ -270,25 +272,25 @@ class Server:
         leader = self._term.faults if self.candidacy.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in single.items() if fault is not None}
 
-    def awaited(self) -> tuple[str, ...]:
+    def list_waiting_components(self) -> tuple[str, ...]:
         """Return the components whose faults are expected, because this server is still joining the others' store."""
         return ("store", "lead") if self._storage.is_joining else ()
 
     def _lead_fault(self) -> str | None:
         """Return why the cluster does not have exactly one leader, as far as this server can tell."""
         replication = self.replication
-        conflict = None if replication is None else replication.barred or replication.second_leader()
+        conflict = None if replication is None else replication.ineligible_reason or replication.describe_split_brain()
         if fault := conflict or self.candidacy.fault or self._find_feature_blocker():
             return fault
         return self.candidacy.describe_missing_leader() if self.leader() is None else None
 
-    def api(self, services: Services) -> web.Application:
+    def build_api(self, services: Services) -> web.Application:
         """Return the application of the HTTP port."""
         hooks = [hooks for feature in self.features for hooks in feature.api_hooks]
-        return application(services, self._job_json, hooks, [feature.routes for feature in self.features])
+        return create_application(services, self._job_json, hooks, [feature.routes for feature in self.features])
 
-    def services(
-        self, cluster: Cluster, issues: Callable[[], Sequence[str]], warnings: Callable[[], Sequence[str]]
+    def build_services(
+        self, cluster: ApiCluster, issues: Callable[[], Sequence[str]], warnings: Callable[[], Sequence[str]]
     ) -> Services:
         """Return the components that the API uses."""
         return Services(
@@ -308,7 +310,7 @@ class Server:
         """Log what runs in the cluster, and what comes next."""
         await log_cluster(self.mirror, self._job_json, time.time_ns())
 
-    def parts(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
+    def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""
         return [
             *self._storage.background_tasks(),

@@ -13,19 +13,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from dkronpy.agent.server.activity_log import ActivityLog
-from dkronpy.agent.stores import make_history, make_store, store_key, unopened
+from dkronpy.agent.server.audit_archive import AuditArchive
+from dkronpy.agent.stores import load_store_key, make_history, make_open_error, make_store
 from dkronpy.cluster.config import Backend, Settings
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.cluster.leader.maintenance import AuditKeeper, index_outputs, output_limit, prune
+from dkronpy.cluster.leader.maintenance import AuditArchiver, index_outputs, output_limit, prune_history
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.cluster.replication import survey
-from dkronpy.cluster.replication.files import ReplicationError, Stage
+from dkronpy.cluster.replication import peer_probe
+from dkronpy.cluster.replication.context import ReplicationContext, build_basic_status
+from dkronpy.cluster.replication.data_directory import ReplicationError, StoreStage
 from dkronpy.cluster.replication.gauges import StoreGauges
 from dkronpy.cluster.replication.history import history as replicated
-from dkronpy.cluster.replication.other_keys import OtherKeys
-from dkronpy.cluster.replication.server import Neighbours, Replication
-from dkronpy.cluster.replication.situation import Situation, introduction
+from dkronpy.cluster.replication.key_mismatches import KeyMismatchTracker
+from dkronpy.cluster.replication.server import Replication, ReplicationDependencies
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import StartError
@@ -35,11 +35,11 @@ from dkronpy.features.feature import Feature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History, HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.storage.store.monitored import MonitoredStore
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 
 class ServerStorage:
@@ -55,17 +55,17 @@ class ServerStorage:
         metrics: Metrics,
         now: Callable[[], TimeNs],
         is_leader: Callable[[], bool],
-        connect_replication: Callable[[replicated.ReplicatedHistory | None], Neighbours],
+        connect_replication: Callable[[replicated.ReplicatedHistory | None], ReplicationDependencies],
     ) -> None:
         self._settings = settings
         self._rpc_keys = gossip.keys
         self._is_leader = is_leader
-        self._other_keys = OtherKeys(lambda: gossip.with_other_key)
+        self._other_keys = KeyMismatchTracker(lambda: gossip.key_mismatches)
         initial = settings()
         keys = Keys(initial.keyspace, (kind for feature in features for kind in feature.kinds))
         embedded = None
         if initial.backend is Backend.EMBEDDED:
-            embedded = Situation(initial, nodes, gossip.keys, now, self._other_keys)
+            embedded = ReplicationContext(initial, nodes, gossip.keys, now, self._other_keys)
         self.store = MonitoredStore(make_store(initial) if embedded is None else embedded.store)
         metrics.store_failing.set_function(lambda: self.store.failing_seconds)
         self.mirror = Mirror(self.store, keys)
@@ -77,7 +77,7 @@ class ServerStorage:
                 self.store,
                 name=embedded.name,
                 output_limit=limit,
-                others=embedded.rpc_addresses,
+                peer_addresses=embedded.rpc_addresses,
                 keys=gossip.keys,
             )
         self.history: History = self._replicated_history or make_history(
@@ -90,7 +90,7 @@ class ServerStorage:
             self.replication = Replication(embedded, connect_replication(self._replicated_history))
             metrics.registry.register(StoreGauges(self.replication.view, initial.etcd_quota, now))
         target = initial.activity_log
-        self.audit_archive = ActivityLog(target, initial.node_name, initial.data_dir) if target else None
+        self.audit_archive = AuditArchive(target, initial.node_name, initial.data_dir) if target else None
         self._local_key: tuple[bytes, ...] = ()
         """The encryption key in the data directory, if there is one."""
         self.catalog = Catalog(
@@ -98,7 +98,7 @@ class ServerStorage:
             self.mirror,
             self.history,
             now,
-            Sealing(self._list_shared_keys, lambda: self._local_key),
+            SecretCipher(self._list_shared_keys, lambda: self._local_key),
             None if self.audit_archive is None else self.audit_archive.add,
             [hooks for feature in features for hooks in feature.write_hooks],
         )
@@ -108,12 +108,14 @@ class ServerStorage:
     async def open(self, stack: AsyncExitStack, dialer: Dialer) -> None:
         """Open the store and the history, until the stack is closed. Raises StartError."""
         settings = self._settings()
-        self._local_key = store_key(settings.data_dir, create=settings.encrypt is None and self.replication is not None)
+        self._local_key = load_store_key(
+            settings.data_dir, create=settings.encrypt is None and self.replication is not None
+        )
         try:
             if self.replication is not None:
                 stack.push_async_callback(self.replication.close)
                 await self.replication.open(dialer)
-                self.is_joining = self.replication.here.membership.stage is Stage.NEW
+                self.is_joining = self.replication.context.membership.stage is StoreStage.NEW
             await self.store.open()
             stack.push_async_callback(self.store.close)
             await self.history.open()
@@ -121,25 +123,27 @@ class ServerStorage:
         except ReplicationError as error:
             raise StartError(str(error)) from error
         except (StoreError, HistoryError, OSError) as error:
-            raise unopened(settings, error) from error
+            raise make_open_error(settings, error) from error
 
     async def wait_until_loaded(self) -> None:
         await self.mirror.loaded.wait()
         if self._replicated_history is not None:
-            await self._replicated_history.whole.wait()
+            await self._replicated_history.up_to_date.wait()
         self.is_joining = False
 
     def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers with which other servers ask about this server's store and copy its history, by path."""
         settings = self._settings()
-        external_status = introduction(settings, Stage.OUTSIDE, time.time_ns())
+        external_status = build_basic_status(settings, StoreStage.OUTSIDE, time.time_ns())
 
-        async def reply(request: survey.Request) -> survey.Reply:
+        async def reply(request: peer_probe.PeerRequest) -> peer_probe.PeerResponse:
             if self.replication is None:
-                return survey.Stands(replace(external_status, leads=self._is_leader()))
-            return await self.replication.reply(request)
+                return peer_probe.PeerStatusResponse(replace(external_status, leads=self._is_leader()))
+            return await self.replication.handle_request(request)
 
-        handlers = {survey.PATH: survey.handler(settings.node_name, self._rpc_keys, reply, self._other_keys.note_call)}
+        handlers = {
+            peer_probe.PATH: peer_probe.handler(settings.node_name, self._rpc_keys, reply, self._other_keys.record_call)
+        }
         if self._replicated_history is not None:
             handlers[replicated.PATH] = self._replicated_history.handler()
         return handlers
@@ -148,17 +152,17 @@ class ServerStorage:
         """Switch over after the embedded store was replaced, such as by the store of the servers that were joined."""
         self.update_transaction_limit()
         # A server that joins others has received their key.
-        self._local_key = store_key(self._settings().data_dir, create=False)
+        self._local_key = load_store_key(self._settings().data_dir, create=False)
         self.mirror.retry_now()  # until the mirror has loaded the new store, the API answers from the old one
 
     def update_transaction_limit(self) -> None:
         """Adopt the transaction size of the database that now holds the embedded store."""
         assert self.replication is not None, "only an embedded store changes"
-        self.store.max_parts = self.replication.here.store.max_parts
+        self.store.max_parts = self.replication.context.store.max_parts
 
     def list_failing_members(self) -> Mapping[str, str]:
         """Return a message for each member of the store that does not work, by its name or address."""
-        return self.store.members_failing if self.replication is None else self.replication.failing_members()
+        return self.store.member_failures if self.replication is None else self.replication.failing_members()
 
     def _list_shared_keys(self) -> Sequence[bytes]:
         """Return the encryption keys that all servers have. Only an embedded store shares the local key."""
@@ -171,9 +175,11 @@ class ServerStorage:
     async def _maintain(self) -> None:
         """Run the maintenance of the store and the history until cancelled."""
         settings = self._settings()
-        audit_keeper = AuditKeeper(self.store, self.mirror, self.history.acts, settings.retention_activity)
+        audit_keeper = AuditArchiver(self.store, self.mirror, self.history.audit_log, settings.retention_activity)
         async with asyncio.TaskGroup() as group:
-            needed(group, prune(self.history, settings, self.mirror.jobs, self._is_leader), "pruning")
-            needed(group, audit_keeper.run(self._is_leader), "audit log")
-            needed(group, index_outputs(self.history, self._is_leader), "output index")
-            needed(group, self.catalog.run(self._is_leader), "catalog")
+            start_critical_task(
+                group, prune_history(self.history, settings, self.mirror.jobs, self._is_leader), "pruning"
+            )
+            start_critical_task(group, audit_keeper.run(self._is_leader), "audit log")
+            start_critical_task(group, index_outputs(self.history, self._is_leader), "output index")
+            start_critical_task(group, self.catalog.run(self._is_leader), "catalog")

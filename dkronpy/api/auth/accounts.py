@@ -8,30 +8,30 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.auth.callers import Callers
+from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.link_owners import LinkOwners
-from dkronpy.api.auth.links import LinkShape, link_shape
-from dkronpy.api.auth.oidc.people import Person
-from dkronpy.api.base.access import EVERYBODY, by, caller
+from dkronpy.api.auth.links import LinkSchema, describe_link
+from dkronpy.api.auth.oidc.users import SignedInUser
+from dkronpy.api.base.access import ANONYMOUS_CALLER, author_of, caller
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, InBody, PathText, RecordName
-from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid
+from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.credentials import LinkOwner, TokenRecord, Via, WebSession
-from dkronpy.core.model.auth.roles import BUILT_IN, Access, Need, Role
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import AuthMethod, LinkOwner, TokenRecord, WebSession
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, Access, Permission, Role
 from dkronpy.core.model.requests import TokenSpec
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.accounts import all_roles
 
 # ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
 
-MAX_ROLE: Final = 10_000
+MAX_ROLE_BYTES: Final = 10_000
 """The size of a role is limited because the commit that creates a token contains the token's roles."""
 _READ_ONLY_FIELDS: Final = frozenset(("built_in", "updated_at", "updated_by"))
 """The fields that only responses have. Clients may send them back."""
@@ -40,28 +40,28 @@ _RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 
 
 class RoleRoutes(ContextResource, tag="access"):
-    @route("GET /v1/roles", Need.SIGN_IN)
+    @route("GET /v1/roles", Permission.SIGN_IN)
     async def roles(self, request: web.Request) -> list[RoleDocument]:
         """The roles, the built-in ones first. Only administrators see more than the built-in roles and their own."""
-        return [role_shape(role) for role in self._visible_roles(request).values()]
+        return [describe_role(role) for role in self._visible_roles(request).values()]
 
-    @route("GET /v1/roles/{role}", Need.SIGN_IN)
+    @route("GET /v1/roles/{role}", Permission.SIGN_IN)
     async def role(self, request: web.Request, name: RecordName) -> RoleDocument:
         """A role."""
         role = self._visible_roles(request).get(name)
         if role is None:
             raise _no_role(name)
-        return role_shape(role)
+        return describe_role(role)
 
     def _visible_roles(self, request: web.Request) -> dict[str, Role]:
         """Return the roles that the caller may see. Only administrators see the roles of other teams."""
         access, roles = caller(request).access, all_roles(self._mirror)
-        if access.allows(Need.ADMIN):
+        if access.allows(Permission.ADMIN):
             return roles
         own = {role.name for role in access.roles}
-        return {name: role for name, role in roles.items() if name in BUILT_IN or name in own}
+        return {name: role for name, role in roles.items() if name in BUILT_IN_ROLES or name in own}
 
-    @route("PUT /v1/roles/{role}", Need.ADMIN, errors=[409, 503, 507])
+    @route("PUT /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
     async def put_role(self, request: web.Request, name: RecordName, data: _RoleBody) -> JsonResponse[RoleDocument]:
         """Create or replace a role. It counts at once for everybody who has it.
 
@@ -69,43 +69,43 @@ class RoleRoutes(ContextResource, tag="access"):
         201: The new role."""
         if data.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
-        if name in BUILT_IN:
+        if name in BUILT_IN_ROLES:
             raise _built_in_error(name)
         # Ignoring a misspelt condition would widen the role.
-        if unknown := unknown_fields(Role, data, _READ_ONLY_FIELDS):
+        if unknown := find_unknown_fields(Role, data, _READ_ONLY_FIELDS):
             raise SpecError(unknown)
-        role = validated(Role, {**data, "name": name})
-        if len(msgspec.json.encode(role)) > MAX_ROLE:
-            raise SpecError([("", f"the role is too large: at most {MAX_ROLE} bytes are allowed")])
-        old, new = await self._catalog.roles.put(role, by=by(request))
-        return answer(request, role_shape(new), status=201 if old is None else 200)
+        role = parse_document(Role, {**data, "name": name})
+        if len(msgspec.json.encode(role)) > MAX_ROLE_BYTES:
+            raise SpecError([("", f"the role is too large: at most {MAX_ROLE_BYTES} bytes are allowed")])
+        old, new = await self._catalog.roles.put(role, by=author_of(request))
+        return respond(request, describe_role(new), status=201 if old is None else 200)
 
-    @route("DELETE /v1/roles/{role}", Need.ADMIN, errors=[409, 503, 507])
+    @route("DELETE /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
     async def delete_role(self, request: web.Request, name: RecordName) -> RoleDocument:
         """Delete a role that no token has. Returns the role as it was."""
-        if name in BUILT_IN:
+        if name in BUILT_IN_ROLES:
             raise _built_in_error(name)
-        role = await self._catalog.roles.delete(name, by=by(request))
+        role = await self._catalog.roles.delete(name, by=author_of(request))
         if role is None:
             raise _no_role(name)
-        return role_shape(role)
+        return describe_role(role)
 
 
-def role_shape(role: Role) -> dict[str, Any]:
+def describe_role(role: Role) -> dict[str, Any]:
     return {
-        **role.document(),
-        "built_in": role.name in BUILT_IN,
+        **role.to_document(),
+        "built_in": role.name in BUILT_IN_ROLES,
         "updated_at": time_or_null(role.since),
         "updated_by": role.by,
     }
 
 
-def _no_role(name: str) -> Problem:
-    return Problem(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
+def _no_role(name: str) -> HttpError:
+    return HttpError(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
 
 
-def _built_in_error(name: str) -> Problem:
-    return Problem(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
+def _built_in_error(name: str) -> HttpError:
+    return HttpError(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
 
 
 # ---- /v1/tokens: the tokens that administrators create and revoke. The token file is separate.
@@ -117,7 +117,7 @@ _OPEN_SERVER_MESSAGE: Final = (
 _TokenBody = Annotated[TokenSpec, InBody(strict=True)]
 
 
-class TokenShape(msgspec.Struct, frozen=True):
+class TokenSchema(msgspec.Struct, frozen=True):
     """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
 
     name: str
@@ -132,17 +132,17 @@ class TokenShape(msgspec.Struct, frozen=True):
     expired: bool
 
 
-class NewTokenShape(TokenShape, frozen=True):
+class NewTokenSchema(TokenSchema, frozen=True):
     """A new token with its text."""
 
     token: str
     """Its text, which is not shown again."""
 
 
-class RevokedTokenShape(TokenShape, frozen=True):
+class RevokedTokenSchema(TokenSchema, frozen=True):
     """A revoked token, the links that ended with it, and the access that its holder may still have."""
 
-    links: list[LinkShape]
+    links: list[LinkSchema]
     """The signed links that have ended with it."""
     made_tokens: list[str]
     """The tokens that were made under its name, and still work."""
@@ -152,17 +152,17 @@ class RevokedTokenShape(TokenShape, frozen=True):
 
 @dataclass(eq=False, repr=False)
 class TokenRoutes(ContextResource, tag="access"):
-    _callers: Callers
+    _callers: Authenticator
     _owners: LinkOwners
 
-    @route("GET /v1/tokens", Need.ADMIN)
-    async def tokens(self, request: web.Request) -> list[TokenShape]:
+    @route("GET /v1/tokens", Permission.ADMIN)
+    async def tokens(self, request: web.Request) -> list[TokenSchema]:
         """The tokens that administrators have made, by name. The tokens of the token file are not among them."""
         stored = sorted(self._mirror.tokens.items())
         return [self._describe(name, token.value) for name, token in stored if not token.value.revoked]
 
-    @route("POST /v1/tokens", Need.ADMIN, status=201, errors=[409, 503, 507])
-    async def create_token(self, request: web.Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenShape:
+    @route("POST /v1/tokens", Permission.ADMIN, status=201, errors=[409, 503, 507])
+    async def create_token(self, request: web.Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenSchema:
         """Make a token. Only this answer has its text.
 
         A server that lets everybody in makes no tokens, because they would protect nothing.
@@ -170,43 +170,47 @@ class TokenRoutes(ContextResource, tag="access"):
         name: The name under which the token's changes are recorded.
         expires_at: Default: never.
         expires_in: Instead of `expires_at`, a duration such as `90d`."""
-        if caller(request) is EVERYBODY:
-            raise Problem(409, _OPEN_SERVER_MESSAGE)
+        if caller(request) is ANONYMOUS_CALLER:
+            raise HttpError(409, _OPEN_SERVER_MESSAGE)
         spec = await read_spec()
         now = self._now()
-        expires = spec.expires(now)
+        expires = spec.expiry_time(now)
         if 0 < expires <= now:
             raise invalid(("expires_at", "is in the past: write a later time"))
-        text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=by(request))
-        shape = NewTokenShape(**msgspec.structs.asdict(self._describe(spec.name, record)), token=text)
+        text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=author_of(request))
+        shape = NewTokenSchema(**msgspec.structs.asdict(self._describe(spec.name, record)), token=text)
         return shape
 
-    @route("DELETE /v1/tokens/{token}", Need.ADMIN, errors=[503, 507])
-    async def revoke_token(self, request: web.Request, name: RecordName) -> RevokedTokenShape:
+    @route("DELETE /v1/tokens/{token}", Permission.ADMIN, errors=[503, 507])
+    async def revoke_token(self, request: web.Request, name: RecordName) -> RevokedTokenSchema:
         """Revoke a token. Its next request gets a 401 that says so, and its signed links end.
 
         token: The token's name.
         200: The token as it was, with the links that have ended."""
-        record = await self._catalog.tokens.revoke(name, by=by(request))
+        record = await self._catalog.tokens.revoke(name, by=author_of(request))
         if record is None:
             if any(token.name == name for token in self._settings().tokens):
                 fix = "remove its line on every server, and send them the signal HUP; its links end with it"
-                raise Problem(404, f"token {name!r} is in the token file: {fix}")
-            raise Problem(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
+                raise HttpError(404, f"token {name!r} is in the token file: {fix}")
+            raise HttpError(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
         # Links of earlier releases only store a name. Bind them to this token before another one gets the name.
-        await self._owners.settle(name)
-        owner = LinkOwner(Via.TOKEN, record.digest)
-        links = ((job, id, link) for job, id, link in self._owners.usable(name) if self._owners.of(link) == owner)
-        shape = RevokedTokenShape(
+        await self._owners.store_owners(name)
+        owner = LinkOwner(AuthMethod.TOKEN, record.digest)
+        links = (
+            (job, id, link)
+            for job, id, link in self._owners.usable_links(name)
+            if self._owners.find_owner(link) == owner
+        )
+        shape = RevokedTokenSchema(
             **msgspec.structs.asdict(self._describe(name, record)),
-            links=[link_shape(self._owners, *each) for each in links],
+            links=[describe_link(self._owners, *each) for each in links],
             made_tokens=_tokens_created_by(self._mirror, name, self._now()),
             ping_jobs=_jobs_with_readable_pings(self._mirror, [self._callers.access_of(record.roles)]),
         )
         return shape
 
-    def _describe(self, name: str, token: TokenRecord) -> TokenShape:
-        return TokenShape(
+    def _describe(self, name: str, token: TokenRecord) -> TokenSchema:
+        return TokenSchema(
             name=name,
             roles=token.roles,
             created_at=time_or_null(token.since),
@@ -214,26 +218,30 @@ class TokenRoutes(ContextResource, tag="access"):
             expires_at=time_or_null(token.expires),
             used_at=time_or_null(token.used),
             used_from=token.used_from,
-            expired=token.expired(self._now()),
+            expired=token.is_expired(self._now()),
         )
 
 
 def _tokens_created_by(mirror: Mirror, name: str, now: TimeNs) -> list[str]:
     """Return the valid tokens that the user or token of this name has created."""
     created = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
-    return sorted(each for each, token in created.items() if not (token.revoked or token.expired(now)))
+    return sorted(each for each, token in created.items() if not (token.revoked or token.is_expired(now)))
 
 
 def _jobs_with_readable_pings(mirror: Mirror, accesses: list[Access]) -> list[str]:
     """Return the jobs whose ping URLs somebody with these roles can read."""
     jobs = (stored.value for name in sorted(mirror.pings) if (stored := mirror.jobs.get(name)) is not None)
-    return [job.name for job in jobs if job.external and any(one.allows(Need.EDIT, job.name, job) for one in accesses)]
+    return [
+        job.name
+        for job in jobs
+        if job.is_external and any(one.allows(Permission.EDIT, job.name, job) for one in accesses)
+    ]
 
 
 # ---- The sessions of users who have signed in at the identity provider.
 
 
-class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
+class SessionSchema(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
     """Somebody who has signed in at the identity provider."""
 
     id: str
@@ -250,29 +258,31 @@ class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
 
 @dataclass(eq=False, repr=False)
 class SessionRoutes(ContextResource, tag="access"):
-    _callers: Callers
+    _callers: Authenticator
 
-    @route("GET /v1/sessions", Need.ADMIN)
-    async def sessions(self, request: web.Request) -> list[SessionShape]:
+    @route("GET /v1/sessions", Permission.ADMIN)
+    async def sessions(self, request: web.Request) -> list[SessionSchema]:
         """The open sessions of users who have signed in at the identity provider, newest first."""
-        return [self._describe(id, session) for id, session in self._catalog.sessions.open().items()]
+        return [self._describe(id, session) for id, session in self._catalog.sessions.list_active().items()]
 
-    @route("DELETE /v1/sessions/{session}", Need.ADMIN, errors=[503, 507])
-    async def end_session(self, request: web.Request, id: PathText) -> SessionShape:
+    @route("DELETE /v1/sessions/{session}", Permission.ADMIN, errors=[503, 507])
+    async def end_session(self, request: web.Request, id: PathText) -> SessionSchema:
         """End a session. Returns the session, as it was."""
-        session = await self._catalog.sessions.end(id, by=by(request))
+        session = await self._catalog.sessions.end(id, by=author_of(request))
         if session is None:
-            raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
+            raise HttpError(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
         return self._describe(id, session)
 
-    def _describe(self, id: str, session: WebSession) -> SessionShape:
-        return SessionShape(
+    def _describe(self, id: str, session: WebSession) -> SessionSchema:
+        return SessionSchema(
             id=id,
             name=session.name,
-            roles=[role.name for role in self._callers.access_of_person(Person(session.name, session.groups)).roles],
-            created_at=rfc3339(session.since),
-            expires_at=rfc3339(session.expires),
-            used_at=rfc3339(session.used),
+            roles=[
+                role.name for role in self._callers.access_of_user(SignedInUser(session.name, session.groups)).roles
+            ],
+            created_at=format_rfc3339(session.since),
+            expires_at=format_rfc3339(session.expires),
+            used_at=format_rfc3339(session.used),
             used_from=session.used_from,
         )
 
@@ -280,7 +290,7 @@ class SessionRoutes(ContextResource, tag="access"):
 # ---- /v1/people: ends all access of a user who leaves the organisation.
 
 
-class LeaverShape(msgspec.Struct, frozen=True):
+class LeaverSchema(msgspec.Struct, frozen=True):
     """The access that a user has lost, and the access that they may still have."""
 
     name: str
@@ -288,7 +298,7 @@ class LeaverShape(msgspec.Struct, frozen=True):
     """How many sessions were ended."""
     token: bool
     """Whether a token of this name was revoked."""
-    links: list[LinkShape]
+    links: list[LinkSchema]
     """The signed links that have ended."""
     in_token_file: bool
     """Whether this server's token file has a token of this name. It still works, and so do its links."""
@@ -299,31 +309,35 @@ class LeaverShape(msgspec.Struct, frozen=True):
 
 
 @dataclass(eq=False, repr=False)
-class PeopleRoutes(ContextResource, tag="access"):
-    _callers: Callers
+class UserRoutes(ContextResource, tag="access"):
+    _callers: Authenticator
     _owners: LinkOwners
 
-    @route("DELETE /v1/people/{person}", Need.ADMIN, errors=[503, 507])
-    async def end_person(self, request: web.Request, name: PathText) -> LeaverShape:
+    @route("DELETE /v1/people/{person}", Permission.ADMIN, errors=[503, 507])
+    async def end_person(self, request: web.Request, name: PathText) -> LeaverSchema:
         """End the sessions and signed links of somebody who leaves, and revoke the token of their name.
 
         person: The name under which their changes are recorded.
         200: What has ended, and what they may still have."""
         catalog = self._catalog
         mirror = self._mirror
-        users = catalog.people.named(name)
-        known = [*users, *(each for each in catalog.sessions.open().values() if each.name == name)]
-        accesses = [self._callers.access_of_person(Person(name, each.groups)) for each in known]
+        users = catalog.users.find_by_name(name)
+        known = [*users, *(each for each in catalog.sessions.list_active().values() if each.name == name)]
+        accesses = [self._callers.access_of_user(SignedInUser(name, each.groups)) for each in known]
         keys = {person.key for person in users}
-        sessions = await catalog.sessions.end_all(lambda each: each.name == name or each.person in keys, by=by(request))
-        token = await catalog.tokens.revoke(name, by=by(request)) if name in mirror.tokens else None
+        sessions = await catalog.sessions.end_all(
+            lambda each: each.name == name or each.user_key in keys, by=author_of(request)
+        )
+        token = await catalog.tokens.revoke(name, by=author_of(request)) if name in mirror.tokens else None
         if token is not None:
             accesses.append(self._callers.access_of(token.roles))
-        links = [link_shape(self._owners, *each) for each in await self._owners.end_person(name)]
+        links = [describe_link(self._owners, *each) for each in await self._owners.remove_user(name)]
         in_file = any(each.name == name for each in self._settings().tokens)
         created = _tokens_created_by(mirror, name, self._now())
         if not (accesses or links or in_file or created):
-            raise Problem(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
-        catalog.auditor.note(by(request), Action.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
+            raise HttpError(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
+        catalog.auditor.record(
+            author_of(request), AuditAction.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token"
+        )
         pings = _jobs_with_readable_pings(mirror, accesses)
-        return LeaverShape(name, sessions, token is not None, links, in_file, created, pings)
+        return LeaverSchema(name, sessions, token is not None, links, in_file, created, pings)

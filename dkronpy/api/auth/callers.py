@@ -10,19 +10,19 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.auth.links import is_use
-from dkronpy.api.auth.oidc.people import Person, by_cookie, by_proxy, is_in
+from dkronpy.api.auth.links import is_signed_link
+from dkronpy.api.auth.oidc.users import SignedInUser, find_cookie_user, find_proxy_user, matches_group
 from dkronpy.api.auth.origin import is_own_page
-from dkronpy.api.base.access import CALLER, EVERYBODY, Caller, caller
-from dkronpy.api.base.client_address import address_of
+from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, ApiCaller, caller
+from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import Services
 from dkronpy.api.base.pages import is_ping, route_pattern
-from dkronpy.api.base.requests import SAFE, subject_of
-from dkronpy.api.base.responses import Problem, unauthorized
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.credentials import Via, digest_of
-from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Need
-from dkronpy.core.values.times import rfc3339
+from dkronpy.api.base.requests import SAFE_METHODS, first_segment
+from dkronpy.api.base.responses import HttpError, unauthorized
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import AuthMethod, hash_token
+from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.accounts import all_roles
 from dkronpy.storage.catalog.writers.audit import Auditor
@@ -32,14 +32,14 @@ log = logging.getLogger(__name__)
 _ACCESS_CACHE_ENTRIES: Final = 4096
 
 
-class Callers:
+class Authenticator:
     """Identifies callers, and computes their access from the current settings, tokens and roles."""
 
     def __init__(self, services: Services) -> None:
         self._settings = services.settings
         self._mirror = services.mirror
         self._sessions = services.catalog.sessions
-        self._people = services.catalog.people
+        self._people = services.catalog.users
         self._tokens = services.catalog.tokens
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
@@ -48,53 +48,53 @@ class Callers:
         self._mirror.subscribe(lambda _: self._cached_access.cache_clear(), self._mirror.keys.role)
         self._logged_missing_roles: set[str] = set()
 
-    def find(self, request: web.Request) -> Caller:
+    def authenticate(self, request: web.Request) -> ApiCaller:
         """Return who sent the request. Raises HttpError 401."""
         settings = self._settings()
-        if not settings.demands_sign_in:
-            return EVERYBODY
+        if not settings.requires_authentication:
+            return ANONYMOUS_CALLER
         scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
             if (user := self._find_user(request)) is not None:
                 return user
-            has_sign_in = settings.knows_people
+            has_sign_in = settings.has_sign_in
             first = "sign in at the dashboard, or send a token" if has_sign_in else "a token is needed: send it"
             raise unauthorized(f"{first} as 'Authorization: Bearer TOKEN'")
-        digest = digest_of(secret.strip())
-        return self._find_file_token(digest) or self._find_stored_token(digest, address_of(request, settings))
+        digest = hash_token(secret.strip())
+        return self._find_file_token(digest) or self._find_stored_token(digest, client_address(request, settings))
 
-    def admits(self, request: web.Request) -> bool:
+    def is_still_valid(self, request: web.Request) -> bool:
         """Return whether the caller of an earlier request is still signed in with the same roles."""
         try:
-            return self.find(request).access is caller(request).access
-        except Problem:
+            return self.authenticate(request).access is caller(request).access
+        except HttpError:
             return False
 
-    def _find_user(self, request: web.Request) -> Caller | None:
+    def _find_user(self, request: web.Request) -> ApiCaller | None:
         """Return the user whom a session cookie or a trusted proxy names. Raises HttpError 401."""
         settings = self._settings()
-        user = by_cookie(request, settings, self._sessions) or by_proxy(request, settings)
+        user = find_cookie_user(request, settings, self._sessions) or find_proxy_user(request, settings)
         if user is None or not is_own_page(request, settings):
             return None
         if not user.session:
             self._people.note_visit(user.name, user.groups)
-        via = Via.PROVIDER if user.session else Via.PROXY
-        return Caller(user.name, self.access_of_person(user), user.groups, user.session, via)
+        via = AuthMethod.PROVIDER if user.session else AuthMethod.PROXY
+        return ApiCaller(user.name, self.access_of_user(user), user.groups, user.session, via)
 
-    def access_of_person(self, user: Person) -> Access:
+    def access_of_user(self, user: SignedInUser) -> Access:
         """Return the access that a signed-in user has through their groups."""
         admins, groups = self._settings().sign_in_admins, user.all_groups
-        return self.access_of(["admin"] if any(is_in(group, admins) for group in groups) else [], groups)
+        return self.access_of(["admin"] if any(matches_group(group, admins) for group in groups) else [], groups)
 
-    def _find_file_token(self, digest: str) -> Caller | None:
+    def _find_file_token(self, digest: str) -> ApiCaller | None:
         """Return the caller whose token in the token file has this digest."""
-        found: Caller | None = None
+        found: ApiCaller | None = None
         for token in self._settings().tokens:
             if hmac.compare_digest(token.digest.hex(), digest):
-                found = Caller(token.name, ACCESS_BY_SCOPE[token.scope], via=Via.TOKEN_FILE, digest=digest)
+                found = ApiCaller(token.name, ACCESS_BY_SCOPE[token.scope], via=AuthMethod.TOKEN_FILE, digest=digest)
         return found
 
-    def _find_stored_token(self, digest: str, address: str) -> Caller:
+    def _find_stored_token(self, digest: str, address: str) -> ApiCaller:
         """Return the caller whose token in the store has this digest, and record the use. Raises HttpError 401."""
         found = self._tokens.find(digest)
         if found is None:
@@ -102,12 +102,14 @@ class Callers:
         name, token = found
         if token.revoked:
             raise _bad_token(
-                f"token {name!r} was revoked at {rfc3339(token.revoked)}: ask an administrator for a new one"
+                f"token {name!r} was revoked at {format_rfc3339(token.revoked)}: ask an administrator for a new one"
             )
-        if token.expired(self._now()):
-            raise _bad_token(f"token {name!r} expired at {rfc3339(token.expires)}: ask an administrator for a new one")
+        if token.is_expired(self._now()):
+            raise _bad_token(
+                f"token {name!r} expired at {format_rfc3339(token.expires)}: ask an administrator for a new one"
+            )
         self._tokens.uses.note(name, address)
-        return Caller(name, self.access_of(token.roles), via=Via.TOKEN, digest=token.digest)
+        return ApiCaller(name, self.access_of(token.roles), via=AuthMethod.TOKEN, digest=token.digest)
 
     def access_of(self, roles: Iterable[str], groups: Iterable[str] = ()) -> Access:
         """Return the access of a caller with these roles and these groups of the identity provider. The result is the
@@ -122,7 +124,7 @@ class Callers:
         names = frozenset(
             name
             for name, role in known.items()
-            if name in role_names or any(is_in(group, role.groups) for group in member_of)
+            if name in role_names or any(matches_group(group, role.groups) for group in member_of)
         )
         found = tuple(role for name, role in known.items() if name in names)
         access = self._accesses.get(names)
@@ -131,8 +133,8 @@ class Callers:
         return access
 
 
-def _bad_token(detail: str) -> Problem:
-    return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron", error="invalid_token"'})
+def _bad_token(detail: str) -> HttpError:
+    return HttpError(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron", error="invalid_token"'})
 
 
 # ---- Records requests that were refused.
@@ -166,28 +168,28 @@ _AUDITED_OBJECTS: Final = {
 All other paths are about jobs."""
 
 
-def note_refusal(auditor: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
+def audit_refusal(auditor: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
     """Record the request in the audit log if `status` means that its sender lacked the permission."""
     if not _is_refusal(mirror, request, status):
         return
     path = route_pattern(request)  # the path itself may contain a secret
-    kind, part = _AUDITED_OBJECTS.get(subject_of(path), (ObjectKind.JOB, "job"))
-    sender = request.get(CALLER, EVERYBODY)  # unset if the sender is unknown
-    by = "" if sender is EVERYBODY else sender.name
-    auditor.note(by, Action.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
+    kind, part = _AUDITED_OBJECTS.get(first_segment(path), (ObjectKind.JOB, "job"))
+    sender = request.get(CALLER, ANONYMOUS_CALLER)  # unset if the sender is unknown
+    by = "" if sender is ANONYMOUS_CALLER else sender.name
+    auditor.record(by, AuditAction.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
 
 
 def _is_refusal(mirror: Mirror, request: web.Request, status: int) -> bool:
-    is_write = request.method not in SAFE
+    is_write = request.method not in SAFE_METHODS
     match status:
         case 401:  # A read without a token only comes from a user who has yet to sign in.
             return is_write or "Authorization" in request.headers
         case 403:
             return True
-        case 404 | 410 if is_use(request) or is_ping(request):
+        case 404 | 410 if is_signed_link(request) or is_ping(request):
             return True
         case 404 if is_write:  # A job that the caller may not see gets a 404, too.
             stored = mirror.jobs.get(name := request.match_info.get("job", ""))
-            return stored is not None and not caller(request).access.allows(Need.VIEW, name, stored.value)
+            return stored is not None and not caller(request).access.allows(Permission.VIEW, name, stored.value)
         case _:
             return False

@@ -15,24 +15,24 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.auth.link_owners import LinkOwners
-from dkronpy.api.base.access import by, caller, check_environment
+from dkronpy.api.base.access import author_of, caller, check_environment
 from dkronpy.api.base.describe import STRING, HtmlPage, extended_json
-from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.pages import route_pattern
 from dkronpy.api.base.parameters import InBody, JobName, PathText
-from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import RunShape, Timestamp, time_or_null, triggered
-from dkronpy.core.model.auth.credentials import Link, Via
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.records import Deed
+from dkronpy.api.base.schemas import RunSchema, Timestamp, describe_run, time_or_null
+from dkronpy.core.model.auth.credentials import AuthMethod, Link
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.requests import LinkSpec
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 
 log = logging.getLogger(__name__)
 
-USE: Final = "/v1/links/{job}/{token}"
-TAKE: Final = "/take/{job}/{token}"
+RUN_LINK_PATH: Final = "/v1/links/{job}/{token}"
+ACKNOWLEDGE_LINK_PATH: Final = "/take/{job}/{token}"
 """The paths that need no token. The first runs a job, and the second acknowledges a job's failure."""
 _PRIVATE_HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
 PAGE_HEADERS: Final = {
@@ -47,7 +47,7 @@ _LinkBody = Annotated[LinkSpec, InBody(adjust={"at": None})]
 _NewLink = Annotated[web.Response, extended_json("Link", "path", path=STRING)]
 
 
-class LinkShape(msgspec.Struct, frozen=True):
+class LinkSchema(msgspec.Struct, frozen=True):
     """A signed link, which runs one job."""
 
     job_name: str
@@ -56,7 +56,7 @@ class LinkShape(msgspec.Struct, frozen=True):
     created_by: str
     owner: str | None
     """The token or person with whose access it ends. Null if it has none in this cluster."""
-    owner_via: Via | None
+    owner_via: AuthMethod | None
     """How the owner signs in."""
     expires_at: Timestamp | None
     once: bool
@@ -73,40 +73,40 @@ class LinkShape(msgspec.Struct, frozen=True):
     """It contains the secret, so only the response to its creation has it."""
 
 
-class UsedLinkShape(msgspec.Struct, frozen=True):
+class UsedLinkSchema(msgspec.Struct, frozen=True):
     """The run that a link has triggered."""
 
     job_name: str
-    run: RunShape
+    run: RunSchema
 
 
 @dataclass(eq=False, repr=False)
 class LinkRoutes(ContextResource, tag="links"):
     _owners: LinkOwners
 
-    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
-        stored = self._catalog.links.of(replayed.job).get(replayed.id)
+    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
+        stored = self._catalog.links.list_for_job(replayed.job).get(replayed.id)
         if stored is None:
-            raise gone(f"link {replayed.id}")
+            raise result_gone(f"link {replayed.id}")
         return self._respond_created(request, replayed.job, replayed.id, stored.value)
 
-    def _respond_used(self, request: web.Request, replayed: Deed) -> JsonResponse[UsedLinkShape]:
-        return answer(request, UsedLinkShape(replayed.job, triggered(int(replayed.id))), headers=_PRIVATE_HEADERS)
+    def _respond_used(self, request: web.Request, replayed: IdempotentRequest) -> JsonResponse[UsedLinkSchema]:
+        return respond(request, UsedLinkSchema(replayed.job, describe_run(int(replayed.id))), headers=_PRIVATE_HEADERS)
 
-    @route("GET /v1/links", Need.VIEW)
-    async def links(self, request: web.Request) -> list[LinkShape]:
+    @route("GET /v1/links", Permission.VIEW)
+    async def links(self, request: web.Request) -> list[LinkSchema]:
         """The signed links of all jobs, without their paths, the oldest first."""
         visibility = self._context.visibility(request)
         links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._list_links(job)]
         return links
 
-    @route("GET /v1/jobs/{job}/links", Need.VIEW)
-    async def job_links(self, request: web.Request, name: JobName) -> list[LinkShape]:
+    @route("GET /v1/jobs/{job}/links", Permission.VIEW)
+    async def job_links(self, request: web.Request, name: JobName) -> list[LinkSchema]:
         """A job's signed links, without their paths, the oldest first."""
-        self._context.job(name)
+        self._context.require_job(name)
         return self._list_links(name)
 
-    @route("POST /v1/jobs/{job}/links", Need.EDIT, status=201, replay=_replay_creation)
+    @route("POST /v1/jobs/{job}/links", Permission.EDIT, status=201, replay=_replay_creation)
     async def create_link(self, request: web.Request, name: JobName, spec: _LinkBody) -> _NewLink:
         """Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
 
@@ -115,85 +115,85 @@ class LinkRoutes(ContextResource, tag="links"):
         parameters: The parameters of its runs. Users of the link can't change them.
         env: Environment variables for its runs, at most 64,000 bytes. Users of the link can't change them.
         201: The link. Only this response has its `path`, which contains the secret."""
-        check_environment(request, self._context.job(name).value, spec.env)
+        check_environment(request, self._context.require_job(name).value, spec.env)
         usable = self._context.usable_secrets(request)
-        owner = await self._owners.of_caller(caller(request))
-        id, link = await self._catalog.links.create(name, spec, by=by(request), owner=owner, usable=usable)
+        owner = await self._owners.owner_for_caller(caller(request))
+        id, link = await self._catalog.links.create(name, spec, by=author_of(request), owner=owner, usable=usable)
         return self._respond_created(request, name, id, link)
 
     def _respond_created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
         path = f"/v1/links/{quote(name, safe='')}/{self._catalog.links.token(name, id, link)}"
-        return answer(request, link_shape(self._owners, name, id, link, path), status=201, headers=_PRIVATE_HEADERS)
+        return respond(request, describe_link(self._owners, name, id, link, path), status=201, headers=_PRIVATE_HEADERS)
 
-    @route("DELETE /v1/jobs/{job}/links/{link}", Need.EDIT, errors=[503, 507])
-    async def revoke_link(self, request: web.Request, name: JobName, id: PathText) -> LinkShape:
+    @route("DELETE /v1/jobs/{job}/links/{link}", Permission.EDIT, errors=[503, 507])
+    async def revoke_link(self, request: web.Request, name: JobName, id: PathText) -> LinkSchema:
         """Revoke a link. Returns the link as it was.
 
         link: The link's id."""
-        self._context.job(name)
-        link = await self._catalog.links.revoke(name, id, by=by(request))
+        self._context.require_job(name)
+        link = await self._catalog.links.revoke(name, id, by=author_of(request))
         if link is None:
             raise _no_link(name, id)
-        return link_shape(self._owners, name, id, link)
+        return describe_link(self._owners, name, id, link)
 
-    @route("PUT /v1/jobs/{job}/links/{link}/owner", Need.ADMIN, errors=[503, 507])
-    async def take_link(self, request: web.Request, name: JobName, id: PathText) -> LinkShape:
+    @route("PUT /v1/jobs/{job}/links/{link}/owner", Permission.ADMIN, errors=[503, 507])
+    async def take_link(self, request: web.Request, name: JobName, id: PathText) -> LinkSchema:
         """Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
 
         link: The link's id."""
-        self._context.job(name)
-        owner = await self._owners.of_caller(caller(request))
-        link = await self._catalog.links.take(name, id, by=by(request), owner=owner)
+        self._context.require_job(name)
+        owner = await self._owners.owner_for_caller(caller(request))
+        link = await self._catalog.links.transfer(name, id, by=author_of(request), owner=owner)
         if link is None:
             raise _no_link(name, id)
-        return link_shape(self._owners, name, id, link)
+        return describe_link(self._owners, name, id, link)
 
-    @route(f"GET {USE}", Need.NOTHING)
+    @route(f"GET {RUN_LINK_PATH}", Permission.NOTHING)
     async def ask_link(self, request: web.Request, name: JobName, token: PathText) -> HtmlPage:
         """A page with a button that uses the link. The page itself does not run the job. Needs no token.
 
         410: The link has expired or has been used."""
         # Mail scanners open links, so only the page's button runs the job.
-        link = self._catalog.links.check(name, token, self._owners.lapse)
+        link = self._catalog.links.check(name, token, self._owners.find_lost_access)
         page = _PAGE_TEMPLATE.format(
             job=escape(name),
             once=", once" if link.once else "",
-            expires=rfc3339(link.expires)[:19].replace("T", " ") + " UTC",
+            expires=format_rfc3339(link.expires)[:19].replace("T", " ") + " UTC",
             description=escape(link.description),
         )
         return web.Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
-    @route(f"POST {USE}", Need.NOTHING, replay=_respond_used)
-    async def use_link(self, request: web.Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkShape]:
+    @route(f"POST {RUN_LINK_PATH}", Permission.NOTHING, replay=_respond_used)
+    async def use_link(self, request: web.Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkSchema]:
         """Run the link's job. Needs no token, and ignores the body.
 
         200: The trigger is stored.
         410: The link has expired or has been used."""
-        self._catalog.links.check(name, token, self._owners.lapse)
-        group = await self._catalog.links.use(name, token, self._owners.lapse)
+        self._catalog.links.check(name, token, self._owners.find_lost_access)
+        group = await self._catalog.links.use(name, token, self._owners.find_lost_access)
         id, _, _ = token.partition(".")
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return self._respond_used(request, Deed(name, str(group)))
+        return self._respond_used(request, IdempotentRequest(name, str(group)))
 
-    def _list_links(self, job: str) -> list[LinkShape]:
-        links = sorted(self._catalog.links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
-        return [link_shape(self._owners, job, id, stored.value) for id, stored in links]
+    def _list_links(self, job: str) -> list[LinkSchema]:
+        links = sorted(self._catalog.links.list_for_job(job).items(), key=lambda item: (item[1].value.since, item[0]))
+        return [describe_link(self._owners, job, id, stored.value) for id, stored in links]
 
 
-def link_shape(owners: LinkOwners, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkShape:
-    owner = owners.of(link)
-    return LinkShape(
+def describe_link(owners: LinkOwners, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkSchema:
+    owner = owners.find_owner(link)
+    return LinkSchema(
         job_name=job,
         id=id,
         created_at=time_or_null(link.since),
-        created_by=link.maker,
+        created_by=link.creator,
         owner=None if owner is None else link.by,
         owner_via=None if owner is None else owner.via,
         expires_at=time_or_null(link.expires),
         once=link.once,
         uses=link.uses,
         used_at=time_or_null(link.used),
-        fault=owners.fault(job, link),
+        fault=owners.find_fault(job, link),
         type=link.type,
         description=link.description,
         env=link.env,
@@ -201,10 +201,10 @@ def link_shape(owners: LinkOwners, job: str, id: str, link: Link, path: str | Un
     )
 
 
-def is_use(request: web.Request) -> bool:
+def is_signed_link(request: web.Request) -> bool:
     """Return whether the request uses a signed link. Such a request needs no token, and its path is a secret."""
-    return route_pattern(request) in (USE, TAKE)
+    return route_pattern(request) in (RUN_LINK_PATH, ACKNOWLEDGE_LINK_PATH)
 
 
-def _no_link(job: str, id: str) -> Problem:
-    return Problem(404, f"job {job!r} has no link {id[:40]!r}")
+def _no_link(job: str, id: str) -> HttpError:
+    return HttpError(404, f"job {job!r} has no link {id[:40]!r}")

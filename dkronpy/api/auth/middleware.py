@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
-from dkronpy.api.auth.callers import Callers, note_refusal
-from dkronpy.api.auth.links import is_use
-from dkronpy.api.auth.origin import Gate
-from dkronpy.api.base.access import CALLER, EVERYBODY, caller, check_access, needs, required
-from dkronpy.api.base.client_address import address_of
-from dkronpy.api.base.context import Hooks, Services
+from dkronpy.api.auth.callers import Authenticator, audit_refusal
+from dkronpy.api.auth.links import is_signed_link
+from dkronpy.api.auth.origin import OriginGuard
+from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
+from dkronpy.api.base.client_address import client_address
+from dkronpy.api.base.context import ApiHooks, Services
 from dkronpy.api.base.pages import is_ping, route_pattern
-from dkronpy.api.base.requests import SAFE
-from dkronpy.api.base.responses import EXPECTED, Problem, problem
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.values.times import rfc3339
+from dkronpy.api.base.requests import SAFE_METHODS
+from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import ORIGIN
+from dkronpy.storage.catalog.writing import REQUEST_ORIGIN
 
 if TYPE_CHECKING:
     from aiohttp.typedefs import Handler
@@ -32,18 +32,18 @@ log = logging.getLogger(__name__)
 _ANY_PATH: Final = "/{unrouted:(?s:.*)}"
 
 
-class Admission:
+class ApiMiddleware:
     """Wraps each handler directly, because aiohttp's middlewares and signals would make a request 10% slower."""
 
-    def __init__(self, services: Services, callers: Callers, hooks: Sequence[Hooks]) -> None:
+    def __init__(self, services: Services, callers: Authenticator, hooks: Sequence[ApiHooks]) -> None:
         self._services = services
         self._mirror = services.mirror
         self._callers = callers
         self._write_checks = [one.check_write for one in hooks]
-        self._gate = Gate(services.settings)
+        self._gate = OriginGuard(services.settings)
         self._node = services.settings().node_name
 
-    def routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
+    def wrap_routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
         """Return the wrapped routes, followed by a route for all other requests."""
         # aiohttp tries its patterns one by one, and only consecutive routes of the same path share a pattern.
         by_path: dict[str, list[web.RouteDef]] = {}
@@ -52,23 +52,23 @@ class Admission:
             by_path.setdefault(one.path, []).append(wrapped)
         return [one for same_path in by_path.values() for one in same_path]
 
-    def still_admits(self, request: web.Request) -> bool:
+    def is_still_allowed(self, request: web.Request) -> bool:
         """Return whether the caller of an open stream is still signed in with the same roles, and may still see the job
         in the stream's path."""
         try:
-            check_access(request, required(request), self._mirror)
-        except Problem:
+            check_access(request, required_permission(request), self._mirror)
+        except HttpError:
             return False
-        return self._callers.admits(request)
+        return self._callers.is_still_valid(request)
 
     def add_headers(self, request: web.Request, response: web.StreamResponse) -> None:
         """Add the headers that every response has."""
         services, headers = self._services, response.headers
         headers["X-Whom"] = self._node
         if (since := services.stale_since()) is not None:
-            headers["X-Stale-Since"] = rfc3339(since)
+            headers["X-Stale-Since"] = format_rfc3339(since)
         if services.settings().cors_origin:
-            headers.extend(self._gate.sharing_headers(request))  # keeps an existing Vary header
+            headers.extend(self._gate.cors_headers(request))  # keeps an existing Vary header
 
     def _wrap(self, handler: Handler) -> Handler:
         services, mirror, gate = self._services, self._mirror, self._gate
@@ -76,18 +76,22 @@ class Admission:
         @functools.wraps(handler)
         async def serve(request: web.Request) -> web.StreamResponse:
             settings = services.settings()
-            ORIGIN.set(address_of(request, settings))
-            if (rejection := await gate.rejection(request, settings)) is not None:
+            REQUEST_ORIGIN.set(client_address(request, settings))
+            if (rejection := await gate.find_rejection(request, settings)) is not None:
                 response: web.StreamResponse = rejection.response()
             else:
                 try:
-                    permission = required(request) if settings.demands_sign_in else Need.NOTHING
-                    sender = request[CALLER] = EVERYBODY if permission is Need.NOTHING else self._callers.find(request)
+                    permission = (
+                        required_permission(request) if settings.requires_authentication else Permission.NOTHING
+                    )
+                    sender = request[CALLER] = (
+                        ANONYMOUS_CALLER if permission is Permission.NOTHING else self._callers.authenticate(request)
+                    )
                     if request.match_info.get("job") in mirror.hash_ids:
                         _use_current_name(request, mirror)
-                    if sender is not EVERYBODY:
+                    if sender is not ANONYMOUS_CALLER:
                         check_access(request, permission, mirror)
-                    if request.method not in SAFE:
+                    if request.method not in SAFE_METHODS:
                         for guard in self._write_checks:
                             guard(request)
                     response = await handler(request)
@@ -100,33 +104,35 @@ class Admission:
 
         return serve
 
-    def _to_problem(self, request: web.Request, error: Exception) -> Problem:
-        if isinstance(error, EXPECTED):
-            refusal = problem(error)
+    def _to_problem(self, request: web.Request, error: Exception) -> HttpError:
+        if isinstance(error, EXPECTED_ERRORS):
+            refusal = to_problem(error)
             if "unrouted" not in request.match_info:
-                note_refusal(self._services.catalog.auditor, self._mirror, request, refusal.status)
+                audit_refusal(self._services.catalog.auditor, self._mirror, request, refusal.status)
             return refusal
         if isinstance(error, web.HTTPException):
-            return _no_route(request) if error.status == 404 else Problem(error.status, error.text or error.reason)
+            return _no_route(request) if error.status == 404 else HttpError(error.status, error.text or error.reason)
         if isinstance(error, web.RequestPayloadError):
-            return Problem(400, f"the body does not match its headers: {' '.join(str(error).split())[:200]}")
+            return HttpError(400, f"the body does not match its headers: {' '.join(str(error).split())[:200]}")
         if isinstance(error, ConnectionResetError) and request.transport is None:
-            return Problem(400, "the connection was closed during the request")
+            return HttpError(400, "the connection was closed during the request")
         log.error("a request failed", exc_info=error, extra={"method": request.method, "path": _loggable_path(request)})
-        return Problem(500, "the server failed to handle the request: see its log")
+        return HttpError(500, "the server failed to handle the request: see its log")
 
-    @needs(Need.SIGN_IN)
+    @requires(Permission.SIGN_IN)
     async def _handle_unrouted(self, request: web.Request) -> web.Response:
         """Answer a CORS preflight request, or redirect a path with a trailing slash. Raises HttpError 404 or 405."""
         if (preflight := self._gate.preflight(request)) is not None:
             return preflight
         if allowed := ", ".join(sorted(await _allowed_methods(request))):
-            raise Problem(405, f"{request.method} is not allowed here: use {allowed}", headers={"Allow": allowed})
+            raise HttpError(405, f"{request.method} is not allowed here: use {allowed}", headers={"Allow": allowed})
         path = request.rel_url.raw_path
         if len(path) > 1 and path.endswith("/"):
             target = request.rel_url.with_path(path[:-1], encoded=True, keep_query=True)
             if "unrouted" not in await request.app.router.resolve(request.clone(rel_url=target)):
-                return web.Response(status=301 if request.method in SAFE else 307, headers={"Location": str(target)})
+                return web.Response(
+                    status=301 if request.method in SAFE_METHODS else 307, headers={"Location": str(target)}
+                )
         raise _no_route(request)
 
 
@@ -136,8 +142,8 @@ async def _allowed_methods(request: web.Request) -> set[str]:
     return {method for resource in resources for method in (await resource.resolve(request))[1]} - {"*"}
 
 
-def _no_route(request: web.Request) -> Problem:
-    return Problem(404, f"there is no route {request.path[:200]!r}: GET /v1/openapi.yaml lists them")
+def _no_route(request: web.Request) -> HttpError:
+    return HttpError(404, f"there is no route {request.path[:200]!r}: GET /v1/openapi.yaml lists them")
 
 
 def _use_current_name(request: web.Request, mirror: Mirror) -> None:
@@ -147,10 +153,10 @@ def _use_current_name(request: web.Request, mirror: Mirror) -> None:
     creates = request.method == "PUT" and len(path) == 1
     if not creates:
         stored = find_job(mirror, path["job"])
-        if stored is not None and caller(request).access.allows(Need.VIEW, stored.value.name, stored.value):
+        if stored is not None and caller(request).access.allows(Permission.VIEW, stored.value.name, stored.value):
             path["job"] = stored.value.name
 
 
 def _loggable_path(request: web.Request) -> str:
     """Return the request's path for the log. The paths of signed links and pings are secrets."""
-    return route_pattern(request) if is_use(request) or is_ping(request) else request.path
+    return route_pattern(request) if is_signed_link(request) or is_ping(request) else request.path

@@ -18,17 +18,17 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.api.auth.links import is_use
-from dkronpy.api.auth.oidc.routes import BROWSED
-from dkronpy.api.base.client_address import comes_from, peer
+from dkronpy.api.auth.links import is_signed_link
+from dkronpy.api.auth.oidc.routes import SIGN_IN_PATHS
+from dkronpy.api.base.client_address import is_from_networks, peer_address
 from dkronpy.api.base.pages import is_dashboard, is_ping
-from dkronpy.api.base.requests import SAFE
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.requests import SAFE_METHODS
+from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
-from dkronpy.util.loops import canonical_name, is_address
+from dkronpy.util.loops import canonical_name, is_ip_address
 from dkronpy.util.tls.outgoing import default_context
-from dkronpy.util.tls.pem import BadCertificate, PemFile, check_dates
-from dkronpy.util.tls.port import Expiry, Renewed
+from dkronpy.util.tls.pem import BadCertificateError, PemFile, check_validity_period
+from dkronpy.util.tls.port import CertificateExpiry, CertificateReloader
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 # pages send requests to other sites, and a site can point its own host name to a loopback address. So we reject
 # requests that a browser marks as coming from another site, and requests for a name that such a site could own.
 
-LOOKUP: Final = 5.0
+LOOKUP_TIMEOUT_SECONDS: Final = 5.0
 """How long the resolver may take to find the machine's full name."""
 _PRIVATE_NAME_PATTERN: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
 """Matches the host names that nobody can register: names without a dot, and the domains of private networks."""
@@ -55,7 +55,7 @@ _EXPOSED_HEADERS: Final = (
 )
 
 
-class Gate:
+class OriginGuard:
     """Accepts or rejects requests by their Host and Origin headers, and implements CORS."""
 
     def __init__(self, settings: Callable[[], Settings]) -> None:
@@ -64,7 +64,7 @@ class Gate:
         self._own_hosts: dict[str, bool] = {}
         self._machine_lookup: asyncio.Task[frozenset[str]] | None = None
 
-    async def rejection(self, request: web.Request, settings: Settings) -> Problem | None:
+    async def find_rejection(self, request: web.Request, settings: Settings) -> HttpError | None:
         """Return the error with which to reject the request, or None to accept it. Pings (reports of external runs) are
         always accepted: other sites can't guess their paths, and their senders may use any name for this server."""
         if settings is not self._cached_settings:
@@ -76,30 +76,30 @@ class Gate:
         if host and not self._own_hosts.get(host):
             # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
             # here has no token and no cookie, but a proxy may sign it in.
-            needs_secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
+            needs_secret = settings.requires_authentication and not is_from_networks(request, settings.auth_proxy_from)
             if not (needs_secret or request.secure or is_ping(request) or await self._is_own_host(host, settings)):
-                return Problem(
+                return HttpError(
                     421,
                     f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
                     f"--public-url http://{host[:100]}, or with tokens; otherwise use its address",
                 )
         origin = headers.get("Origin")
         if origin is not None:
-            if not (is_own_page(request, settings) or self.shared(origin) or is_ping(request)):
-                return Problem(403, f"pages of {origin[:100]!r} may not use this API: allow them with --cors-origin")
+            if not (is_own_page(request, settings) or self.is_cors_origin(origin) or is_ping(request)):
+                return HttpError(403, f"pages of {origin[:100]!r} may not use this API: allow them with --cors-origin")
         elif headers.get("Sec-Fetch-Site") == "cross-site" and not (_is_page_navigation(request) or is_ping(request)):
-            return Problem(403, "pages of other sites may not use this API: allow them with --cors-origin")
+            return HttpError(403, "pages of other sites may not use this API: allow them with --cors-origin")
         return None
 
-    def shared(self, origin: str | None) -> bool:
+    def is_cors_origin(self, origin: str | None) -> bool:
         """Whether `--cors-origin` allows pages of this origin to use the API."""
         allowed = self._settings().cors_origin
         return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
 
-    def sharing_headers(self, request: web.Request) -> Mapping[str, str]:
+    def cors_headers(self, request: web.Request) -> Mapping[str, str]:
         """Return the CORS headers of the response, if `--cors-origin` is set."""
         origin = request.headers.get("Origin")
-        if origin is None or not self.shared(origin):
+        if origin is None or not self.is_cors_origin(origin):
             return {"Vary": "Origin"}
         cors = {"Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED_HEADERS}
         return {"Vary": "Origin", **cors}
@@ -108,13 +108,13 @@ class Gate:
         """Return the response to a CORS preflight request; None for other requests and origins that are not allowed."""
         if request.method != "OPTIONS" or "Access-Control-Request-Method" not in request.headers:
             return None
-        is_allowed = self.shared(request.headers.get("Origin"))
+        is_allowed = self.is_cors_origin(request.headers.get("Origin"))
         return web.Response(status=204, headers=_PREFLIGHT_HEADERS) if is_allowed else None
 
     async def _is_own_host(self, host: str, settings: Settings) -> bool:
         known = self._own_hosts.get(host)
         if known is None:
-            known = names_node(host, settings) or await self._is_machine_name(host)
+            known = is_node_host(host, settings) or await self._is_machine_name(host)
             # Clients choose the Host header, so the cache must be limited.
             if len(self._own_hosts) < 1000:
                 self._own_hosts[host] = known
@@ -122,35 +122,35 @@ class Gate:
 
     async def _is_machine_name(self, host: str) -> bool:
         if self._machine_lookup is None:  # one task for all requests, because the resolver may take long
-            self._machine_lookup = asyncio.create_task(machine_names())
-        return host_name(host) in await asyncio.shield(self._machine_lookup)
+            self._machine_lookup = asyncio.create_task(resolve_machine_names())
+        return parse_host_name(host) in await asyncio.shield(self._machine_lookup)
 
 
-def names_node(host: str, settings: Settings) -> bool:
+def is_node_host(host: str, settings: Settings) -> bool:
     """Return whether a Host header means this node: an IP address, a private name, the node's name, or a name in its
     addresses or allowed origins. The first two are safe because an attacking page sends its own site's name."""
-    name = host_name(host)
+    name = parse_host_name(host)
     if name is None:
         return False
-    if _PRIVATE_NAME_PATTERN.fullmatch(name) or is_address(name):
+    if _PRIVATE_NAME_PATTERN.fullmatch(name) or is_ip_address(name):
         return True
     origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
     ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
     return name in {ours_name.lower().rstrip(".") for ours_name in ours | origins} - {""}
 
 
-async def machine_names() -> frozenset[str]:
+async def resolve_machine_names() -> frozenset[str]:
     """Return the machine's host name, and its full name if the resolver knows it. Other sites can't choose either."""
     name = socket.gethostname()
     names = {name}
     try:
-        names.add(await canonical_name(name, LOOKUP) or name)
+        names.add(await canonical_name(name, LOOKUP_TIMEOUT_SECONDS) or name)
     except (OSError, UnicodeError) as error:
         log.info("the full name of this machine is unknown: %s", error)
     return frozenset(each.lower().rstrip(".") for each in names)
 
 
-def host_name(host: str) -> str | None:
+def parse_host_name(host: str) -> str | None:
     """Return the name in a Host header, in lower case, without port or brackets; None if it is malformed."""
     try:
         parts = urlsplit(f"//{host}")
@@ -162,7 +162,7 @@ def host_name(host: str) -> str | None:
     return parts.hostname.rstrip(".")
 
 
-def same_origin(origin: str, host: str) -> bool:
+def is_same_origin(origin: str, host: str) -> bool:
     """Whether a page's origin is this host. The scheme may differ behind a proxy that terminates TLS."""
     scheme, separator, authority = origin.partition("://")
     return bool(separator) and scheme in ("http", "https") and authority.lower() == host.lower() != ""
@@ -175,15 +175,19 @@ def is_own_page(request: web.Request, settings: Settings) -> bool:
     if origin is not None:
         public = urlsplit(settings.public_url)
         ours = f"{public.scheme}://{public.netloc}".lower()
-        return same_origin(origin, request.headers.get("Host", "")) or origin.lower() == ours
+        return is_same_origin(origin, request.headers.get("Host", "")) or origin.lower() == ours
     site = request.headers.get("Sec-Fetch-Site")
-    return request.method in SAFE if site is None else site in ("same-origin", "none")
+    return request.method in SAFE_METHODS if site is None else site in ("same-origin", "none")
 
 
 def _is_page_navigation(request: web.Request) -> bool:
     """Whether a user follows a link on another site to the dashboard or to the page of a signed link, or comes back
     from the identity provider. That is safe, because the other site can't read the response."""
-    is_page = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in SAFE)
+    is_page = (
+        is_dashboard(request)
+        or request.path in SIGN_IN_PATHS
+        or (is_signed_link(request) and request.method in SAFE_METHODS)
+    )
     return is_page and request.headers.get("Sec-Fetch-Mode") == "navigate"
 
 
@@ -191,11 +195,11 @@ def _is_page_navigation(request: web.Request) -> bool:
 
 
 @dataclass(frozen=True)
-class Credentials:
+class HttpsCredentials:
     """The TLS context of the port, and when its certificate and the callers' newest authority expire."""
 
     context: ssl.SSLContext
-    expiries: tuple[Expiry, ...]
+    expiries: tuple[CertificateExpiry, ...]
 
 
 class HttpsFiles:
@@ -214,15 +218,15 @@ class HttpsFiles:
         """Return the content of the files. Raises BadCertificate."""
         return [file.read() for file in self._files]
 
-    def check(self) -> Credentials:
+    def check(self) -> HttpsCredentials:
         """Read and check the files. Raises BadCertificate."""
         try:
             return _load_credentials(self)
         except (OSError, ValueError, UnsupportedAlgorithm) as error:
-            raise BadCertificate(f"{self} can't be used: {error}") from error
+            raise BadCertificateError(f"{self} can't be used: {error}") from error
 
 
-class Tls(Renewed[Credentials]):
+class ApiTls(CertificateReloader[HttpsCredentials]):
     """The API's TLS context, from the newest valid files. If client authorities are configured, every caller must
     present a certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
 
@@ -233,7 +237,7 @@ class Tls(Renewed[Credentials]):
 
     @property
     def accepting(self) -> ssl.SSLContext:
-        return self._held.context
+        return self._certificates.context
 
     def refusal(self, request: web.Request) -> web.Response | None:
         if self._requires_certificate and not request.get_extra_info("peercert"):
@@ -241,32 +245,32 @@ class Tls(Renewed[Credentials]):
                 "this server only answers callers with a certificate: use https://, and present one that an authority "
                 "in its http-client-ca-file has signed"
             )
-            return Problem(421, detail).response()
-        if request.secure or ((address := peer(request)) is not None and address.is_loopback):
+            return HttpError(421, detail).response()
+        if request.secure or ((address := peer_address(request)) is not None and address.is_loopback):
             return None
         upgrade = {"Upgrade": "TLS/1.2, HTTP/1.1", "Connection": "Upgrade"}
-        return Problem(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
+        return HttpError(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
 
 
-def _load_credentials(files: HttpsFiles) -> Credentials:
+def _load_credentials(files: HttpsFiles) -> HttpsCredentials:
     own = files.certificate.certificates()[0]
-    check_dates(f"{files.certificate}: the certificate", own)
+    check_validity_period(f"{files.certificate}: the certificate", own)
     if not _is_for_servers(own):
-        raise BadCertificate(
+        raise BadCertificateError(
             f"{files.certificate} is not for servers: make one with the extended key usage serverAuth, or with none"
         )
     files.key.check_key_of(files.certificate, own)
     context = default_context(purpose=ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files.certificate.path, files.key.path)
-    expiries = [Expiry("server", f"the API's certificate {files.certificate.path}", own.not_valid_after_utc)]
+    expiries = [CertificateExpiry("server", f"the API's certificate {files.certificate.path}", own.not_valid_after_utc)]
     if files.clients is not None:
         newest = max(files.clients.certificates(), key=lambda authority: authority.not_valid_after_utc)
-        check_dates(f"{files.clients}: the callers' authority", newest)
+        check_validity_period(f"{files.clients}: the callers' authority", newest)
         context.load_verify_locations(files.clients.path)
         context.verify_mode = ssl.CERT_OPTIONAL  # a caller without one gets a readable answer: see `refusal`
         authority = f"the authority of the API's callers, in {files.clients.path},"
-        expiries.append(Expiry("clients", authority, newest.not_valid_after_utc))
-    return Credentials(context, tuple(expiries))
+        expiries.append(CertificateExpiry("clients", authority, newest.not_valid_after_utc))
+    return HttpsCredentials(context, tuple(expiries))
 
 
 def _is_for_servers(certificate: x509.Certificate) -> bool:

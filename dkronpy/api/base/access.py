@@ -11,15 +11,15 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from dkronpy.api.base.pages import is_dashboard
-from dkronpy.api.base.responses import Problem, no_job
-from dkronpy.core.model.auth.credentials import Via
-from dkronpy.core.model.auth.roles import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
+from dkronpy.api.base.responses import HttpError, no_job
+from dkronpy.core.model.auth.credentials import AuthMethod
+from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission, Refusal, find_env_refusals, find_refusals
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.names import is_named
+from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.outage import Outage
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.chains import blockers
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.chains import find_blocking_ancestors
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #
@@ -27,10 +27,10 @@ from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 # the caller may not see, with `Context.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
-INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
+FORBIDDEN_HEADERS: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
-class Caller(NamedTuple):
+class ApiCaller(NamedTuple):
     """The token or user who sent a request. Changes are recorded under `name`. A user also has the groups from the
     identity provider, and a `session` unless a proxy has signed them in."""
 
@@ -38,27 +38,27 @@ class Caller(NamedTuple):
     access: Access
     groups: tuple[str, ...] = ()
     session: str = ""
-    via: Via = Via.NOTHING
+    via: AuthMethod = AuthMethod.NOTHING
     digest: str = ""
     """The digest of the caller's token, if they use one."""
 
 
-CALLER: Final = web.RequestKey("caller", Caller)
+CALLER: Final = web.RequestKey("caller", ApiCaller)
 ANONYMOUS: Final = "api"
-EVERYBODY: Final = Caller(ANONYMOUS, EVERYTHING)
+ANONYMOUS_CALLER: Final = ApiCaller(ANONYMOUS, FULL_ACCESS)
 """The caller on a server that lets everybody in, and of requests that need no sign-in."""
 
 
-def caller(request: web.Request) -> Caller:
+def caller(request: web.Request) -> ApiCaller:
     return request[CALLER]
 
 
-def by(request: web.Request) -> str:
+def author_of(request: web.Request) -> str:
     """Return the name under which the request's changes are recorded."""
     return caller(request).name
 
 
-def needs(permission: Need) -> Callable[[_Handler], _Handler]:
+def requires(permission: Permission) -> Callable[[_Handler], _Handler]:
     """Return a decorator that stores the required permission on an aiohttp handler."""
 
     def declare(handler: _Handler) -> _Handler:
@@ -68,14 +68,14 @@ def needs(permission: Need) -> Callable[[_Handler], _Handler]:
     return declare
 
 
-def required(request: web.Request) -> Need:
+def required_permission(request: web.Request) -> Permission:
     """Return the permission that a request needs. A handler that declares none is only for administrators."""
     if is_dashboard(request) or request.method == "OPTIONS":
-        return Need.NOTHING
-    return getattr(request.match_info.handler, "permission", Need.ADMIN)
+        return Permission.NOTHING
+    return getattr(request.match_info.handler, "permission", Permission.ADMIN)
 
 
-def check_access(request: web.Request, permission: Need, mirror: Mirror) -> None:
+def check_access(request: web.Request, permission: Permission, mirror: Mirror) -> None:
     """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path."""
     access = caller(request).access
     name = request.match_info.get("job", "")
@@ -85,44 +85,44 @@ def check_access(request: web.Request, permission: Need, mirror: Mirror) -> None
         return
     if not access.allows(permission):  # for any job, so that the response doesn't tell whether this one exists
         raise forbidden(permission)
-    if stored is None and permission is Need.EDIT:  # the handler checks the job that it creates
+    if stored is None and permission is Permission.EDIT:  # the handler checks the job that it creates
         return
-    if not access.allows(Need.VIEW, name, job):
-        if request.method == "PUT" and permission is Need.EDIT:
+    if not access.allows(Permission.VIEW, name, job):
+        if request.method == "PUT" and permission is Permission.EDIT:
             return  # the handler answers as for a new job that the caller may not create
         raise no_job(name)
     raise forbidden(permission, name)
 
 
-def writable(request: web.Request, old: Job | None, new: Job) -> Job:
+def require_writable(request: web.Request, old: Job | None, new: Job) -> Job:
     """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises HttpError
     403."""
-    refuse(refusals(caller(request).access, old, new))
+    raise_refusals(find_refusals(caller(request).access, old, new))
     return new
 
 
 def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) -> None:
     """Raise HttpError 403 if the caller may not give these variables to a run of the job."""
-    refuse(env_refusals(caller(request).access, job, env))
+    raise_refusals(find_env_refusals(caller(request).access, job, env))
 
 
-def covers(access: Access, permission: Need, pattern: str) -> bool:
+def covers_pattern(access: Access, permission: Permission, pattern: str) -> bool:
     """Return whether a role grants the permission for every job whose name matches the pattern."""
     roles = (role for role in access.roles if role.grants(permission) and not (role.owners or role.metadata))
-    return any(not role.jobs or is_named(pattern, role.jobs) for role in roles)
+    return any(not role.jobs or matches_any_pattern(pattern, role.jobs) for role in roles)
 
 
-def refuse(errors: Sequence[Refusal]) -> None:
+def raise_refusals(errors: Sequence[Refusal]) -> None:
     """Raise HttpError 403 if a role's limits refuse any field."""
     if errors:
-        raise Problem(403, str(SpecError([*errors])), errors, headers=INSUFFICIENT)
+        raise HttpError(403, str(SpecError([*errors])), errors, headers=FORBIDDEN_HEADERS)
 
 
-def forbidden(permission: Need, job: str = "") -> Problem:
+def forbidden(permission: Permission, job: str = "") -> HttpError:
     """Return the response to a request whose caller lacks a role."""
     what = f"job {job!r}" if job else "this"
     fix = "GET /v1/whoami lists them; an administrator can add one"
-    return Problem(403, f"your roles don't allow {permission.value!r} for {what}: {fix}", headers=INSUFFICIENT)
+    return HttpError(403, f"your roles don't allow {permission.value!r} for {what}: {fix}", headers=FORBIDDEN_HEADERS)
 
 
 # ---- What a caller may see. Everything else is left out of lists, searches, counts, streams and exports.
@@ -137,9 +137,9 @@ class Visibility:
         self._mirror = mirror
         # The original is this object's weak key in `VisibilityCache`, so a reference to it would keep both alive.
         self.access = Access(access.roles)
-        self.unlimited = access.allows(Need.VIEW_ALL)
+        self.unlimited = access.allows(Permission.VIEW_ALL)
         """Whether the caller sees everything, so that nothing has to be left out."""
-        self.all_output = access.allows_all(Need.OUTPUT)
+        self.all_output = access.allows_all(Permission.OUTPUT)
         """Whether the caller may see the output of every run."""
         self._jobs: dict[str, Versioned[Job]] | None = None
         self._patterns: dict[str, bool] = {}
@@ -167,33 +167,33 @@ class Visibility:
     @property
     def names_with_output(self) -> frozenset[str] | None:
         """The names of the jobs whose output the caller may see; None if that applies to all jobs."""
-        return None if self.all_output else frozenset(self.jobs) - self.hides_output(self.jobs)
+        return None if self.all_output else frozenset(self.jobs) - self.with_hidden_output(self.jobs)
 
     def sees(self, name: str) -> bool:
         """Whether the caller may know about this job, which may have been deleted."""
-        return self.unlimited or self.allows(Need.VIEW, name)
+        return self.unlimited or self.allows(Permission.VIEW, name)
 
     def sees_any(self, pattern: str) -> bool:
         """Whether the caller may know about a job that fits a name in which `*` stands for any text."""
         if self.unlimited or "*" not in pattern:
             return self.sees(pattern)
         if pattern not in self._patterns:
-            covered = covers(self.access, Need.VIEW, pattern)
-            self._patterns[pattern] = covered or any(is_named(name, (pattern,)) for name in self.jobs)
+            covered = covers_pattern(self.access, Permission.VIEW, pattern)
+            self._patterns[pattern] = covered or any(matches_any_pattern(name, (pattern,)) for name in self.jobs)
         return self._patterns[pattern]
 
-    def hides_output(self, jobs: Iterable[str]) -> frozenset[str]:
+    def with_hidden_output(self, jobs: Iterable[str]) -> frozenset[str]:
         """Return the subset of `jobs` whose output the caller may not see."""
         if self.all_output:
             return _NO_JOBS
-        return frozenset(name for name in frozenset(jobs) if not self.allows(Need.OUTPUT, name))
+        return frozenset(name for name in frozenset(jobs) if not self.allows(Permission.OUTPUT, name))
 
     def sees_parent(self, job: str, parent: str) -> bool:
         """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
         stored = self._mirror.jobs.get(job)
         return self.sees(parent) or (stored is not None and parent in stored.value.parents and self.sees(job))
 
-    def seen_outage(self, job: str, outage: Outage) -> Outage:
+    def redact_outage(self, job: str, outage: Outage) -> Outage:
         """Return a job's outage without the name of a hidden job that blocks it."""
         if not outage.blocked_by or self.sees_parent(job, outage.blocked_by):
             return outage
@@ -204,18 +204,18 @@ class Visibility:
         if self.unlimited:
             return _NO_JOBS
         stored = self._mirror.jobs.get(name)
-        blocking = _NO_JOBS if stored is None else blockers(self._mirror, stored.value)
+        blocking = _NO_JOBS if stored is None else find_blocking_ancestors(self._mirror, stored.value)
         return frozenset(job for job in (*self._mirror.dependents.get(name, ()), *blocking) if not self.sees(job))
 
-    def edits(self, edits: Sequence[Edit]) -> list[Edit]:
+    def redact_edits(self, edits: Sequence[Edit]) -> list[Edit]:
         """Return a job's edits without the definitions that the caller may not see. Such edits look like deletions."""
         return [edit if self.sees_version(edit.job) else Edit(edit.since, edit.by) for edit in edits]
 
     def sees_version(self, job: Job | None) -> bool:
         """Whether the caller may see this definition of a job, which may be an old one. None is always visible."""
-        return self.unlimited or job is None or self.access.allows(Need.VIEW, job.name, job)
+        return self.unlimited or job is None or self.access.allows(Permission.VIEW, job.name, job)
 
-    def allows(self, permission: Need, name: str) -> bool:
+    def allows(self, permission: Permission, name: str) -> bool:
         stored = self._mirror.jobs.get(name)
         return self.access.allows(permission, name, None if stored is None else stored.value)
 
@@ -232,7 +232,7 @@ class Visibility:
                 self._jobs.pop(name, None)
 
 
-class Visibilities:
+class VisibilityCache:
     """Keeps one `Visibility` for each set of roles, and updates it when jobs change."""
 
     def __init__(self, mirror: Mirror) -> None:
@@ -240,14 +240,14 @@ class Visibilities:
         self._by_access: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
         mirror.subscribe(self._on_change, mirror.keys.job)
 
-    def of(self, request: web.Request) -> Visibility:
+    def get(self, request: web.Request) -> Visibility:
         access = caller(request).access
         visibility = self._by_access.get(access)
         if visibility is None:
             visibility = self._by_access[access] = Visibility(self._mirror, access)
         return visibility
 
-    def _on_change(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
         names = {change.name for change in changes}
         for visibility in self._by_access.values():
             visibility.update(names)
@@ -255,7 +255,7 @@ class Visibilities:
 
 # ---- Keeps what is expensive to compute for each group of callers who see the same jobs.
 
-IDLE: Final = 300.0
+MAX_IDLE_SECONDS: Final = 300.0
 
 
 class Closable(Protocol):
@@ -276,12 +276,12 @@ class PerVisibility(Generic[_Cached]):
         self._cached: dict[Visibility, tuple[float, _Cached]] = {}
         """Each object with the time of its last use, the least recently used first."""
 
-    def of(self, visibility: Visibility) -> _Cached:
+    def get(self, visibility: Visibility) -> _Cached:
         if visibility.unlimited:
             return self._shared
         now = time.monotonic()
         _, cached = self._cached.pop(visibility, None) or (now, self._make(visibility))
         self._cached[visibility] = now, cached
-        while self._cached[oldest := next(iter(self._cached))][0] < now - IDLE:
+        while self._cached[oldest := next(iter(self._cached))][0] < now - MAX_IDLE_SECONDS:
             self._cached.pop(oldest)[1].close()
         return cached

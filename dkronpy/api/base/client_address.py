@@ -16,17 +16,17 @@ _Address = IPv4Address | IPv6Address
 _MAX_ADDRESS_CHARS: Final = 100
 
 
-def comes_from(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
+def is_from_networks(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
     """Whether the other end of the request's connection is in one of these networks."""
-    return bool(networks) and _is_in_networks(peer(request), networks)
+    return bool(networks) and _is_in_networks(peer_address(request), networks)
 
 
-def peer(request: web.Request) -> _Address | None:
+def peer_address(request: web.Request) -> _Address | None:
     """Return the other end of the request's connection; None if it is not known."""
     return _parse_address(request.remote or "")[0]
 
 
-def address_of(request: web.Request, settings: Settings) -> str:
+def client_address(request: web.Request, settings: Settings) -> str:
     """Return the address of whoever sent a request; "" if it is not known.
 
     Each proxy adds the address that it sees to the end of X-Forwarded-For. So an entry only counts if the proxy that

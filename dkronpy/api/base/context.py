@@ -8,35 +8,35 @@ from typing import NamedTuple, Protocol
 
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibilities, Visibility, caller, writable
+from dkronpy.api.base.access import Visibility, VisibilityCache, caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
-from dkronpy.api.base.job_json import ExtraFields, JobJson
-from dkronpy.api.base.responses import Problem, no_job
-from dkronpy.api.base.shapes import ToldShape
-from dkronpy.api.base.streams import Streams
-from dkronpy.api.base.surroundings import Surroundings
+from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
+from dkronpy.api.base.responses import HttpError, no_job
+from dkronpy.api.base.schemas import ToldSchema
+from dkronpy.api.base.scope import CallerScope
+from dkronpy.api.base.streams import SseStreams
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Membership
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.cluster.replication.data_directory import Membership
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.model.records import Pause
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.schedule.wording import Clock
+from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.provisions import Provisions
+from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.history.contract import History
 
 # ---- The parts of the agent that the API uses.
 
 
-class Keyring(Protocol):
+class ClusterKeyring(Protocol):
     """Manages the gossip keys of all nodes. Each report says which nodes took part."""
 
     async def list_keys(self) -> KeyReport: ...
@@ -48,7 +48,7 @@ class Keyring(Protocol):
     async def remove_key(self, key: bytes) -> KeyReport: ...
 
 
-class Cluster(Protocol):
+class ApiCluster(Protocol):
     """The cluster as this node sees it."""
 
     def members(self) -> Sequence[Member]:
@@ -59,7 +59,7 @@ class Cluster(Protocol):
         """Return the name of the leader; None if there is none."""
         ...
 
-    def leading(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether this node leads now."""
         ...
 
@@ -75,15 +75,15 @@ class Cluster(Protocol):
         """Remove a node that is gone. Raises ReplicationError and StoreError."""
         ...
 
-    def keyring(self) -> Keyring | None:
+    def keyring(self) -> ClusterKeyring | None:
         """Return the cluster's keys; None if gossip is not encrypted."""
         ...
 
-    async def await_lockout(self) -> Sequence[str]:
+    async def wait_for_key_removal(self) -> Sequence[str]:
         """Wait until the embedded etcd rejects the removed keys. Return the servers that still accept them."""
         ...
 
-    def stopping(self) -> bool:
+    def is_stopping(self) -> bool:
         """Whether this node has been asked to stop."""
         ...
 
@@ -106,7 +106,7 @@ class Services:
     mirror: Mirror
     catalog: Catalog
     history: History
-    cluster: Cluster
+    cluster: ApiCluster
     metrics: Metrics
     now: Callable[[], TimeNs]
     faults: Callable[[], Sequence[str]]
@@ -117,7 +117,7 @@ class Services:
 # ---- What features add to the core's routes.
 
 
-class Question(NamedTuple):
+class ExplainRequest(NamedTuple):
     """What a caller wants explained: a `run` of a job, or else the time `at`, or else the job's newest failure."""
 
     visibility: Visibility
@@ -126,10 +126,10 @@ class Question(NamedTuple):
     run: int
     at: TimeNs | None
     now: TimeNs
-    show: Clock
+    show: TimeFormatter
 
 
-class Hooks:
+class ApiHooks:
     """The points at which a feature extends the core's routes. The default methods add nothing."""
 
     def job_fields(self) -> ExtraFields | None:
@@ -143,11 +143,11 @@ class Hooks:
         """Return the channels that jobs can name."""
         return ()
 
-    def attracted(self, job: Job) -> Iterable[str]:
+    def channels_by_rule(self, job: Job) -> Iterable[str]:
         """Return the channels whose rules select the job by a property that its author sets, such as its owner."""
         return ()
 
-    def lends_mail_server(self, settings: Settings) -> bool:
+    def has_mail_server(self, settings: Settings) -> bool:
         """Whether the owners of jobs can get mail although the settings name no mail server."""
         return False
 
@@ -155,14 +155,14 @@ class Hooks:
         """Return the names of the cluster's open alarms."""
         return ()
 
-    async def told(self, context: Context, question: Question) -> ToldShape | None:
+    async def explain_notifications(self, context: ApiContext, question: ExplainRequest) -> ToldSchema | None:
         """Return who was notified of a job's failure, or None if no failure is on record."""
         return None
 
     def check_write(self, request: web.Request) -> None:
         """Raise HttpError to refuse a request that may change something."""
 
-    def dormant(self) -> bool:
+    def is_standby(self) -> bool:
         """Whether this cluster stands by, so that another cluster is in charge of the jobs and their links."""
         return False
 
@@ -175,31 +175,31 @@ class Hooks:
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
+class ApiContext:
     """The services, caches and look-ups that all routes of a server share."""
 
     services: Services
-    job_json: JobJson
+    job_json: JobJsonCache
     executions: ExecutionReader
-    streams: Streams
-    visibilities: Visibilities
-    hooks: Sequence[Hooks]
+    streams: SseStreams
+    visibilities: VisibilityCache
+    hooks: Sequence[ApiHooks]
 
     def visibility(self, request: web.Request) -> Visibility:
         """Return what the request's caller may see."""
-        return self.visibilities.of(request)
+        return self.visibilities.get(request)
 
-    def surroundings(self, request: web.Request) -> Surroundings:
+    def scope(self, request: web.Request) -> CallerScope:
         """Return the channels, groups and nodes that the request's caller may see."""
-        return self.surroundings_of(self.visibility(request))
+        return self.scope_of(self.visibility(request))
 
-    def surroundings_of(self, visibility: Visibility) -> Surroundings:
-        return Surroundings(visibility, self.services.mirror, self.services.cluster.members, self.attracted)
+    def scope_of(self, visibility: Visibility) -> CallerScope:
+        return CallerScope(visibility, self.services.mirror, self.services.cluster.members, self.channels_by_rule)
 
-    def attracted(self, job: Job) -> list[str]:
-        return [name for hooks in self.hooks for name in hooks.attracted(job)]
+    def channels_by_rule(self, job: Job) -> list[str]:
+        return [name for hooks in self.hooks for name in hooks.channels_by_rule(job)]
 
-    def usable_secrets(self, request: web.Request, permission: Need = Need.EDIT) -> frozenset[str]:
+    def usable_secrets(self, request: web.Request, permission: Permission = Permission.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
         the secrets that they could use if they were an editor."""
         allows = caller(request).access.allows
@@ -217,11 +217,11 @@ class Context:
         return {name: calendar for name in sorted(records) if (calendar := records[name].value.calendar) is not None}
 
     @property
-    def provisions(self) -> Provisions:
+    def provisions(self) -> ClusterResources:
         """The calendars, channels, secrets and mail server that jobs can rely on now."""
         mirror, settings = self.services.mirror, self.services.settings()
-        mail = bool(settings.mail_host or any(hooks.lends_mail_server(settings) for hooks in self.hooks))
-        return Provisions(self.calendars, self.channels, mirror.secrets, mail)
+        mail = bool(settings.mail_host or any(hooks.has_mail_server(settings) for hooks in self.hooks))
+        return ClusterResources(self.calendars, self.channels, mirror.secrets, mail)
 
     @property
     def channels(self) -> Collection[str]:
@@ -232,8 +232,8 @@ class Context:
         return ()
 
     @property
-    def dormant(self) -> bool:
-        return any(hooks.dormant() for hooks in self.hooks)
+    def is_standby(self) -> bool:
+        return any(hooks.is_standby() for hooks in self.hooks)
 
     @property
     def shown_pause(self) -> Pause | None:
@@ -256,17 +256,17 @@ class Context:
 
     def writable_job(self, request: web.Request, name: str) -> Job:
         """Return the job of that name, if the caller may write it. Raises HttpError 403 or 404."""
-        job = self.job(name).value
-        return writable(request, job, job)
+        job = self.require_job(name).value
+        return require_writable(request, job, job)
 
-    def member(self, request: web.Request, name: str) -> Member:
+    def require_node(self, request: web.Request, name: str) -> Member:
         """Return the node of that name, if the caller may see it. Raises HttpError 404."""
-        for member in self.surroundings(request).members:
+        for member in self.scope(request).members:
             if member.name == name:
                 return member
-        raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
+        raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
 
-    def job(self, name: str) -> Versioned[Job]:
+    def require_job(self, name: str) -> Versioned[Job]:
         """Return the job of that name. Raises HttpError 404."""
         job = self.services.mirror.jobs.get(name)
         if job is None:
@@ -278,7 +278,7 @@ class Context:
 class ContextUser:
     """A base class with short names for the services that most users of the context need."""
 
-    _context: Context
+    _context: ApiContext
 
     def __post_init__(self) -> None:
         self._services = services = self._context.services

@@ -15,14 +15,14 @@ import msgspec
 
 from dkronpy.api.base.read_barrier import ReadBarrier
 from dkronpy.api.base.responses import invalid
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
 from dkronpy.storage.catalog.job_names import DeletedJobs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import History, Query, StoredOutput, decode_cursor, encode_cursor
-from dkronpy.storage.history.rules import deleted, newest_first
-from dkronpy.storage.history.search import EVERYTHING, Criteria, filtered, search
+from dkronpy.storage.history.contract import ExecutionQuery, History, StoredOutput, decode_cursor, encode_cursor
+from dkronpy.storage.history.rules import is_deleted_until, newest_first
+from dkronpy.storage.history.search import NO_CRITERIA, SearchCriteria, filter_executions, search
 
 _OUTPUT_TIMEOUT_SECONDS: Final = 1.0
 _POLL_INTERVAL_SECONDS: Final = 0.05
@@ -41,7 +41,7 @@ class ExecutionReader:
         self._barrier = ReadBarrier(mirror, history)
         self.deleted_jobs = DeletedJobs(mirror)
 
-    async def get(self, key: Key) -> Execution | None:
+    async def get(self, key: ExecutionKey) -> Execution | None:
         """Return one execution; None if there is none. An execution of a deleted job whose name is in use again is
         found until it has ended, so that it can be killed."""
         until = self.deleted_jobs.until.get(key[0])
@@ -51,7 +51,12 @@ class ExecutionReader:
         execution = await self._history.get(*key)
         if stored is not None:
             execution = stored.value if execution is None else _pick_newer(stored.value, execution)
-        if execution is not None and execution.state.final and until is not None and deleted(execution, until):
+        if (
+            execution is not None
+            and execution.state.is_final
+            and until is not None
+            and is_deleted_until(execution, until)
+        ):
             return None
         return execution
 
@@ -64,23 +69,27 @@ class ExecutionReader:
             executions = [] if execution is None else [execution]
         elif key is not None:
             group, attempt, node = key
-            run, _ = await self.newest(Query(group=group, node=node, jobs=jobs))
+            run, _ = await self.newest(ExecutionQuery(group=group, node=node, jobs=jobs))
             executions = [execution for execution in run if execution.attempt == attempt]
-        return executions or await self._find_external(id, Query(job=job, jobs=jobs))
+        return executions or await self._find_external(id, ExecutionQuery(job=job, jobs=jobs))
 
-    async def _find_external(self, id: str, query: Query) -> list[Execution]:
+    async def _find_external(self, id: str, query: ExecutionQuery) -> list[Execution]:
         in_flight = [e for e in self._find_in_flight(query) if e.reported and e.reported == id]
         await self._barrier.wait(_jobs_of(query))
         until = self.deleted_jobs.until
         return [
             execution
-            for execution in _merge(in_flight, await self._history.find(id))
+            for execution in _merge(in_flight, await self._history.find_by_external_id(id))
             if _matches(execution, query)
-            and not (execution.job in until and execution.state.final and deleted(execution, until[execution.job]))
+            and not (
+                execution.job in until
+                and execution.state.is_final
+                and is_deleted_until(execution, until[execution.job])
+            )
         ]
 
     async def page(
-        self, query: Query, *, limit: int, cursor: str | None = None, criteria: Criteria = EVERYTHING
+        self, query: ExecutionQuery, *, limit: int, cursor: str | None = None, criteria: SearchCriteria = NO_CRITERIA
     ) -> tuple[list[Execution], str | None]:
         """Return up to `limit` executions, newest first, and the cursor of the next page (None: this is the last). With
         criteria, a page may be shorter although more pages follow.
@@ -94,7 +103,7 @@ class ExecutionReader:
                 seen = _cursor_sort_key(cursor)
                 in_flight = [execution for execution in in_flight if newest_first(execution) > seen]
             if criteria:
-                in_flight = await filtered(self._history, in_flight, criteria)
+                in_flight = await filter_executions(self._history, in_flight, criteria)
                 stored = await search(self._history, query, criteria, limit=limit, cursor=cursor)
             else:
                 stored = await self._history.query(query, limit=limit, cursor=cursor)
@@ -107,7 +116,7 @@ class ExecutionReader:
         page = merged[:limit]
         return page, encode_cursor(page[-1]) if len(merged) > limit else stored.cursor
 
-    async def newest(self, query: Query, most: int = sys.maxsize) -> tuple[list[Execution], bool]:
+    async def newest(self, query: ExecutionQuery, most: int = sys.maxsize) -> tuple[list[Execution], bool]:
         """Return the newest matching executions, at most `most`, and whether these are all."""
         executions: list[Execution] = []
         cursor: str | None = None
@@ -118,31 +127,33 @@ class ExecutionReader:
                 return executions, True
         return executions, False
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         """Return how many executions match."""
-        query, criteria = self._without_deleted(query, EVERYTHING)
+        query, criteria = self._without_deleted(query, NO_CRITERIA)
         in_flight = list(self._find_in_flight(query))
         await self._barrier.wait(_jobs_of(query))
-        finished = [execution for execution in in_flight if execution.state.final][:_MAX_LOOKUPS]
+        finished = [execution for execution in in_flight if execution.state.is_final][:_MAX_LOOKUPS]
         excess = sum([await self._history.get(*execution.key) is not None for execution in finished])
         if criteria and (query.states is None or State.SKIPPED in query.states):
             # Deleting a job cancels its triggers for later times. Their groups are later than the deletion.
             skipped = msgspec.structs.replace(query, states=frozenset({State.SKIPPED}))
             records = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
-            excess += sum(not criteria.match(execution) for execution in records)
+            excess += sum(not criteria.matches(execution) for execution in records)
         return await self._history.count(query) + len(in_flight) - excess
 
-    async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, StoredOutput]:
+    async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[ExecutionKey, StoredOutput]:
         """Return the last `tail` bytes of each execution's stored output."""
-        await self.settled(executions)
-        keys = [execution.key for execution in executions if execution.state.ran]
-        return await self._history.outputs(keys, tail=tail) if keys else {}
+        await self.wait_for_output(executions)
+        keys = [execution.key for execution in executions if execution.state.may_have_run]
+        return await self._history.read_tails(keys, tail=tail) if keys else {}
 
-    async def settled(self, executions: Sequence[Execution]) -> None:
+    async def wait_for_output(self, executions: Sequence[Execution]) -> None:
         """Wait up to a second for the output of runs that have just ended. It is stored shortly after the run's end is
         known, but users expect the whole output of a run that has ended."""
         just_ended = [
-            e for e in executions if e.state.final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
+            e
+            for e in executions
+            if e.state.is_final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
         ]
         await self._barrier.wait(execution.job for execution in executions)
         if not just_ended:
@@ -155,24 +166,26 @@ class ExecutionReader:
 
     async def _wait_for_whole_output(self, execution: Execution) -> None:
         with self._feed.follow(execution.key) as grown:
-            while (await self._history.output(*execution.key, offset=-1, limit=1)).size < execution.output_size:
+            while (await self._history.read_output(*execution.key, offset=-1, limit=1)).size < execution.output_size:
                 grown.clear()
                 with suppress(TimeoutError):
                     # Only the leader is notified of new output. Other servers have to poll.
                     await asyncio.wait_for(grown.wait(), _POLL_INTERVAL_SECONDS)
 
-    def _without_deleted(self, query: Query, criteria: Criteria) -> tuple[Query, Criteria]:
+    def _without_deleted(
+        self, query: ExecutionQuery, criteria: SearchCriteria
+    ) -> tuple[ExecutionQuery, SearchCriteria]:
         """Return the query without the runs of deleted jobs whose names are in use again."""
         deleted_until = self.deleted_jobs.until
         if query.job is None:
             among = {name: until for name, until in deleted_until.items() if query.jobs is None or name in query.jobs}
-            return query, msgspec.structs.replace(criteria, deleted=among) if among else criteria
+            return query, msgspec.structs.replace(criteria, deleted_until=among) if among else criteria
         if (until := deleted_until.get(query.job)) is None:
             return query, criteria
         query = msgspec.structs.replace(query, since=max(query.since or 0, until + 1))
-        return query, msgspec.structs.replace(criteria, deleted={query.job: until})
+        return query, msgspec.structs.replace(criteria, deleted_until={query.job: until})
 
-    def _find_in_flight(self, query: Query) -> Iterator[Execution]:
+    def _find_in_flight(self, query: ExecutionQuery) -> Iterator[Execution]:
         in_flight = self._mirror.executions
         names = _jobs_of(query)
         for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
@@ -186,7 +199,7 @@ def _cursor_sort_key(cursor: str) -> tuple[int, int, str, str]:
     return -position.group, -position.attempt, position.node, position.job
 
 
-def _jobs_of(query: Query) -> Collection[str] | None:
+def _jobs_of(query: ExecutionQuery) -> Collection[str] | None:
     """Return the jobs to which a query is limited; None if it covers all jobs."""
     return query.jobs if query.job is None else (query.job,)
 
@@ -210,13 +223,13 @@ def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[
 def _pick_newer(in_flight: Execution, stored: Execution) -> Execution:
     """Return the newer of an execution's two records. A final state wins over other states, a result wins over `lost`,
     and a record with details wins over the same record without them."""
-    is_outdated = not in_flight.state.final or in_flight.state is State.LOST or in_flight == stored.outline
-    if stored.state.final and is_outdated:
+    is_outdated = not in_flight.state.is_final or in_flight.state is State.LOST or in_flight == stored.without_details
+    if stored.state.is_final and is_outdated:
         return stored
     return in_flight
 
 
-def _matches(execution: Execution, query: Query) -> bool:
+def _matches(execution: Execution, query: ExecutionQuery) -> bool:
     return (
         (query.job is None or execution.job == query.job)
         and (query.jobs is None or execution.job in query.jobs)

@@ -11,15 +11,15 @@ from typing import Final
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from dkronpy.api.base.access import by, required
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import author_of, required_permission
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, HttpHeader
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import Problem, invalid
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.records import Deed
+from dkronpy.api.base.responses import HttpError, invalid
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.writing import KEYED, JobError, KeyedRequest
+from dkronpy.storage.catalog.writing import CURRENT_KEYED_REQUEST, JobError, KeyedRequest
 
 HEADER: Final = "Idempotency-Key"
 _KEY_PATTERN: Final = re.compile(r"[ -~]{1,255}")
@@ -35,25 +35,27 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
 )
 
 
-def once(context: Context, handler: Handler, replay: Callable[[web.Request, Deed], web.Response]) -> Handler:
+def make_idempotent(
+    context: ApiContext, handler: Handler, replay: Callable[[web.Request, IdempotentRequest], web.Response]
+) -> Handler:
     """Return a handler that carries out each request with a key only once, and calls `replay` for its repetitions.
     `handler` must pass an `IdempotentRequest` to the commit that has its effect."""
-    records = context.services.catalog.receipts
+    records = context.services.catalog.idempotency_records
 
     async def handle(request: web.Request) -> web.StreamResponse:
         keyed = await _digest_request(request)
         if (record := await records.find(keyed.id)) is None:
-            token = KEYED.set(keyed)
+            token = CURRENT_KEYED_REQUEST.set(keyed)
             try:
                 return await handler(request)
-            except (Problem, SpecError, JobError):  # maybe because the same request has just been carried out
+            except (HttpError, SpecError, JobError):  # maybe because the same request has just been carried out
                 if (record := await records.find(keyed.id)) is None:
                     raise
             finally:
-                KEYED.reset(token)
+                CURRENT_KEYED_REQUEST.reset(token)
         if record.digest != keyed.digest:
             message = "was used for another request: send a new key, or the same method, URL and body"
-            raise Problem(422, f"{HEADER} {message}", [(HEADER, message)])
+            raise HttpError(422, f"{HEADER} {message}", [(HEADER, message)])
         response = replay(request, record.deed)
         response.headers["Idempotent-Replayed"] = "true"
         return response
@@ -61,9 +63,9 @@ def once(context: Context, handler: Handler, replay: Callable[[web.Request, Deed
     return lambda request: handle(request) if HEADER in request.headers else handler(request)
 
 
-def gone(what: str) -> Problem:
+def result_gone(what: str) -> HttpError:
     """Return the error for a repeated request whose result, which `what` names, no longer exists."""
-    return Problem(410, f"the request with this {HEADER} has been carried out, but {what} no longer exists")
+    return HttpError(410, f"the request with this {HEADER} has been carried out, but {what} no longer exists")
 
 
 async def _digest_request(request: web.Request) -> KeyedRequest:
@@ -73,7 +75,9 @@ async def _digest_request(request: web.Request) -> KeyedRequest:
         key = key[1:-1]
     if not _KEY_PATTERN.fullmatch(key):
         raise invalid((HEADER, "must be 1 to 255 printable ASCII characters, such as a UUID"))
-    sender = f"link {request.path}" if required(request) is Need.NOTHING else f"caller {by(request)}"
+    sender = (
+        f"link {request.path}" if required_permission(request) is Permission.NOTHING else f"caller {author_of(request)}"
+    )
     content = _encode(f"{request.method} {request.raw_path}\n") + await read_body(request)
     return KeyedRequest((_digest(sender), _digest(key)), hmac.new(key.encode(), content, "sha256").hexdigest()[:32])
 

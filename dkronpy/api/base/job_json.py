@@ -9,18 +9,19 @@ from typing import Final, NamedTuple, TypeVar
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.responses import encode
-from dkronpy.api.base.shapes import job_shape
-from dkronpy.core.model.job import Job, JobState
-from dkronpy.core.options.hidden_options import shown_options
+from dkronpy.api.base.schemas import describe_job
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.options.hidden_options import mask_hidden_options
 from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.chains import blockers, jobs_below
-from dkronpy.storage.catalog.job_names import open_runs, state_of
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
+from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 
-MAX_KEPT: Final = 20_000
+MAX_CACHED_JOBS: Final = 20_000
 _MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
 _ITEMS_PER_TURN: Final = 500
@@ -33,7 +34,7 @@ class ExtraFields(NamedTuple):
     """The fields that a feature sets in the JSON of jobs. They are cached `until` that time, or until a record of this
     `kind` changes in the store."""
 
-    of: Callable[[str, JobState], Mapping[str, object]]
+    compute: Callable[[str, JobState], Mapping[str, object]]
     until: TimeNs
     kind: str
 
@@ -49,7 +50,7 @@ class _CachedJob:
     body: bytes | None = None
 
 
-class JobJson:
+class JobJsonCache:
     """Encodes and caches the jobs of the mirror, which is this server's copy of the store."""
 
     def __init__(self, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
@@ -100,21 +101,21 @@ class JobJson:
         return self._encode(cached, stored.value, state_of(self._mirror, name), hidden) if hidden else cached.body
 
     def _encode(self, cached: _CachedJob, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
-        runs = list(open_runs(self._mirror, job.name))
-        shape = job_shape(
+        runs = list(unfinished_executions(self._mirror, job.name))
+        shape = describe_job(
             job,
             state,
             children=self._mirror.dependents.get(job.name, set()) - hidden,
             next=None if state.spent else cached.next,
             running=len(runs),
-            waiting=sum(run.waits for run in runs),
-            blocked_by=blockers(self._mirror, job) - hidden,
+            waiting=sum(run.is_waiting for run in runs),
+            blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
         )
         for extra in self._extras:
-            shape.update(extra.of(job.name, state))
+            shape.update(extra.compute(job.name, state))
         return encode(shape)
 
-    def next(self, stored: Versioned[Job]) -> TimeNs | None:
+    def next_fire(self, stored: Versioned[Job]) -> TimeNs | None:
         """Return the time of the job's next fire, or None if it has none."""
         cached = self._cached_jobs.get(stored.value.name)
         if cached is None or cached.revision != stored.revision:
@@ -128,7 +129,7 @@ class JobJson:
     async def upcoming(self) -> list[tuple[int, str]]:
         """Return (next fire, job name) for each scheduled job, except shadows, whose fires start nothing."""
         jobs = (stored for stored in self.jobs() if not stored.value.shadow)
-        return [(next, stored.value.name) async for stored in unhurried(jobs) if (next := self.next(stored))]
+        return [(next, stored.value.name) async for stored in cooperatively(jobs) if (next := self.next_fire(stored))]
 
     def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
         """Return all jobs, or those that are visible, sorted by name."""
@@ -137,7 +138,7 @@ class JobJson:
         jobs = self._mirror.jobs if visibility is None else visibility.jobs
         return [jobs[name] for name in self._names if name in jobs]
 
-    def text(self, job: Job) -> str:
+    def search_text(self, job: Job) -> str:
         """Return the text in which a search finds the job, in lower case."""
         text = self._search_texts.get(job.name)
         if text is None:
@@ -152,7 +153,7 @@ class JobJson:
                 stored, frozenset() if visibility is None else visibility.hidden_relatives(stored.value.name)
             )
 
-        return b"[" + b",".join([body(stored) async for stored in unhurried(jobs)]) + b"]"
+        return b"[" + b",".join([body(stored) async for stored in cooperatively(jobs)]) + b"]"
 
     async def all(self, visibility: Visibility) -> bytes:
         """Return a JSON array of all jobs that are visible, sorted by name."""
@@ -178,7 +179,7 @@ class JobJson:
         cached = _CachedJob(stored.revision, readable_schedule(job))
         current = self._mirror.jobs.get(job.name)
         if current is not None and current.revision == stored.revision:
-            if len(self._cached_jobs) >= MAX_KEPT:
+            if len(self._cached_jobs) >= MAX_CACHED_JOBS:
                 self._cached_jobs.clear()
             self._cached_jobs[job.name] = cached
         return cached
@@ -192,7 +193,7 @@ class JobJson:
             )
             cached.until = NEVER if cached.next is None else cached.next
 
-    def _on_change(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             match change.kind:
                 case "edits" | "activity":  # These come with every write of a job, so they are skipped first.
@@ -224,7 +225,7 @@ class JobJson:
                 case _:
                     continue
             if change.name in self._mirror.dependents:
-                for name in jobs_below(self._mirror, change):
+                for name in find_affected_descendants(self._mirror, change):
                     self._drop_json(name)
             self._lists.clear()
             self.version += 1
@@ -239,14 +240,14 @@ class JobJson:
 
 
 def _build_search_text(job: Job) -> str:
-    config = shown_options(job, job).get("executor_config", job.executor_config)
+    config = mask_hidden_options(job, job).get("executor_config", job.executor_config)
     parts = [job.name, job.displayname, job.owner, config.get("command", ""), config.get("url", "")]
     for table in (job.tags, job.metadata):
         parts += [f"{key}={value}" for key, value in table.items()]
     return "\n".join(parts).lower()
 
 
-async def unhurried(items: Iterable[_Item], at_once: int = _ITEMS_PER_TURN) -> AsyncIterator[_Item]:
+async def cooperatively(items: Iterable[_Item], at_once: int = _ITEMS_PER_TURN) -> AsyncIterator[_Item]:
     """Yield the items, and let other tasks run after each `at_once` of them."""
     for index, item in enumerate(items, 1):
         yield item

@@ -11,13 +11,13 @@ from typing import Annotated, Any, Final, TypeVar
 
 from aiohttp import web
 
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import NULLABLE_STRING, STRING, Doc, JsonObject
-from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.requests import read_json_object
 from dkronpy.api.base.responses import invalid, parse_field
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.values.fields import MAX_TEXT, check_name
+from dkronpy.core.values.fields import MAX_TEXT_CHARS, check_name
 from dkronpy.storage.catalog.mirror import Versioned
 
 _Value = TypeVar("_Value")
@@ -38,11 +38,11 @@ class InPath:
     """Annotates an argument that gets the next placeholder of the path. The default `schema` allows any text."""
 
     schema: JsonObject | None = None
-    load: Callable[[Context, web.Request, str], object] | None = None
+    load: Callable[[ApiContext, web.Request, str], object] | None = None
     """Turns the text into the argument, or raises HttpError."""
 
 
-def _validate_name(_context: Context, _request: web.Request, name: str) -> str:
+def _validate_name(_context: ApiContext, _request: web.Request, name: str) -> str:
     return parse_field("name", check_name, name)
 
 
@@ -51,8 +51,8 @@ RecordName = Annotated[str, InPath(_NAME_SCHEMA)]
 ValidRecordName = Annotated[str, InPath(_NAME_SCHEMA, _validate_name)]
 JobName = Annotated[str, InPath(), _JOB_DOC]
 ExistingJob = Annotated[Versioned[Job], InPath(load=lambda context, _, name: context.job(name)), _JOB_DOC]
-WritableJob = Annotated[Job, InPath(load=Context.writable_job), _JOB_DOC]
-ExistingNode = Annotated[Member, InPath(load=Context.member), Doc("The node's name.")]
+WritableJob = Annotated[Job, InPath(load=ApiContext.writable_job), _JOB_DOC]
+ExistingNode = Annotated[Member, InPath(load=ApiContext.require_node), Doc("The node's name.")]
 
 # ---- The body.
 
@@ -63,7 +63,7 @@ class InBody:
     the result of `read` is validated. With a `schema` (a struct or an OpenAPI schema), the handler gets that result."""
 
     schema: type | JsonObject | None = None
-    read: Callable[[web.Request], Awaitable[Any]] = json_object
+    read: Callable[[web.Request], Awaitable[Any]] = read_json_object
     required: bool = False
     strict: bool = False
     """Whether unknown fields are errors."""
@@ -76,14 +76,14 @@ class InBody:
     """Schema keywords that the types don't express, by the dotted path of their field. None removes a field or key."""
 
 
-NOTE_SCHEMA: Final = {**NULLABLE_STRING, "maxLength": MAX_TEXT}
+NOTE_SCHEMA: Final = {**NULLABLE_STRING, "maxLength": MAX_TEXT_CHARS}
 
 
 def parse_note(value: object) -> str:
     """Return an optional text from a body. Unlike the field of a `Document`, it can't be written as a number."""
     text = value or ""
-    if not isinstance(text, str) or len(text) > MAX_TEXT:
-        raise ValueError(f"must be a string of at most {MAX_TEXT} characters")
+    if not isinstance(text, str) or len(text) > MAX_TEXT_CHARS:
+        raise ValueError(f"must be a string of at most {MAX_TEXT_CHARS} characters")
     return text
 
 

@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from dkronpy.storage.catalog.mirror import Change, Mirror
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.history.contract import History, HistoryError
 
 log = logging.getLogger(__name__)
@@ -61,7 +61,7 @@ class ReadBarrier:
         else:
             self._covered_until = removal
 
-    def _note_removals(self, changes: Sequence[Change]) -> None:
+    def _note_removals(self, changes: Sequence[RecordChange]) -> None:
         now = time.monotonic()
         for change in changes:
             if change.new is None:

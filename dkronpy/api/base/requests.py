@@ -10,26 +10,26 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base.describe import HttpHeader
-from dkronpy.api.base.responses import Problem, invalid
-from dkronpy.util.files.documents import Number, parse_one
-from dkronpy.util.files.text import FormatError, decoded
+from dkronpy.api.base.responses import HttpError, invalid
+from dkronpy.util.files.documents import VerbatimFloat, parse_single_document
+from dkronpy.util.files.text import FormatError, decode_text
 
-MAX_BODY: Final = 1 << 20
+MAX_BODY_BYTES: Final = 1 << 20
 """Restores and imports have their own limits."""
-SAFE: Final = frozenset({"GET", "HEAD"})
+SAFE_METHODS: Final = frozenset({"GET", "HEAD"})
 """The methods that change nothing."""
 URLENCODED: Final = "application/x-www-form-urlencoded"
-_DECODER: Final = msgspec.json.Decoder(float_hook=Number)
+_DECODER: Final = msgspec.json.Decoder(float_hook=VerbatimFloat)
 _ESCAPE_PATTERN: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
 """An escape in a JSON string. `half` is a surrogate without its partner."""
 
 
-def subject_of(path: str) -> str:
+def first_segment(path: str) -> str:
     """Return the first part of a path, not counting `/v1`: `jobs` of `/v1/jobs/backup`."""
     return path.removeprefix("/v1").removeprefix("/").partition("/")[0]
 
 
-async def json_object(request: web.Request) -> dict[str, Any]:
+async def read_json_object(request: web.Request) -> dict[str, Any]:
     """Return the decoded body, which must be a JSON object or empty. Ignores the Content-Type.
 
     Raises HttpError 400 or 413."""
@@ -53,7 +53,7 @@ async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes
     try:
         return await request.read()
     except web.HTTPRequestEntityTooLarge:
-        raise Problem(413, f"the body is too large: at most {request.client_max_size} bytes are allowed") from None
+        raise HttpError(413, f"the body is too large: at most {request.client_max_size} bytes are allowed") from None
 
 
 def decode(raw: bytes) -> Any:
@@ -63,14 +63,14 @@ def decode(raw: bytes) -> Any:
     try:
         return _DECODER.decode(raw)
     except RecursionError:
-        raise Problem(400, "the body is nested too deeply") from None
+        raise HttpError(400, "the body is nested too deeply") from None
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         if not raw.strip():
-            raise Problem(400, "the body is empty: send JSON") from None
+            raise HttpError(400, "the body is empty: send JSON") from None
         try:
-            return parse_one(decoded(raw), ".json")
+            return parse_single_document(decode_text(raw), ".json")
         except FormatError as place:
-            raise Problem(400, f"the body is not JSON: {place}") from error
+            raise HttpError(400, f"the body is not JSON: {place}") from error
 
 
 def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
@@ -78,7 +78,7 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
     return warnings about these flaws, as (field, message)."""
     try:
         return decode(raw), []
-    except Problem as problem:
+    except HttpError as problem:
         text = raw.decode(errors="replace").strip()
         text = _ESCAPE_PATTERN.sub(lambda escape: "\ufffd" if escape["half"] else escape[0], text)
         try:
@@ -106,7 +106,7 @@ PRECONDITIONS: Final = (HttpHeader("If-Match", _IF_MATCH_TEXT), IF_NONE_MATCH)
 _ENTITY_TAG_PATTERN: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
 
 
-def names(header: str, tag: str) -> bool:
+def matches_etag(header: str, tag: str) -> bool:
     """Whether the header contains the entity tag, or `*`."""
     return header.strip() == "*" or any(f'{named}"' == tag for named in _ENTITY_TAG_PATTERN.findall(header))
 
@@ -118,12 +118,12 @@ def expected_revision(request: web.Request, stored: int) -> int | None:
     `stored` is the job's current revision, or 0 if it does not exist. Raises HttpError 412."""
     if_match = request.headers.get("If-Match")
     if if_match is not None:
-        if stored and names(if_match, etag(stored)):
+        if stored and matches_etag(if_match, etag(stored)):
             return stored
-        raise Problem(412, "the job has changed since you read it: read it again and use its new ETag")
+        raise HttpError(412, "the job has changed since you read it: read it again and use its new ETag")
     if request.headers.get("If-None-Match") == "*":
         if stored:
-            raise Problem(412, "the job already exists")
+            raise HttpError(412, "the job already exists")
         return 0
     return None
 

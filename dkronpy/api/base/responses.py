@@ -11,22 +11,22 @@ from aiohttp import web
 
 from dkronpy.api.base.describe import TOTAL_COUNT, MediaTypes, schema_ref
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.writers.external_runs import PingNotFound
-from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
+from dkronpy.storage.catalog.writers.external_runs import PingNotFoundError
+from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
 from dkronpy.storage.catalog.writing import (
-    CannotStart,
-    EditConflict,
-    HasDependents,
+    CannotStartError,
+    EditConflictError,
+    HasDependentsError,
     JobError,
-    JobNotFound,
-    NameTaken,
-    NotBroken,
-    Owned,
-    RunsHere,
-    WrongSide,
+    JobNotFoundError,
+    NotBrokenError,
+    NotExternalError,
+    OwnedByDirectoryError,
+    RecordExistsError,
+    WrongSchedulerError,
 )
-from dkronpy.storage.history.contract import HistoryError, HistoryFull, HistoryRejected
-from dkronpy.storage.store.contract import OutcomeUnknown, StoreError, StoreFull, TooLarge
+from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
+from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownError, StoreError, StoreFullError
 
 # ---- JSON responses. `?pretty` indents them by four spaces.
 
@@ -42,14 +42,14 @@ class JsonResponse(web.Response, Generic[_Value]):
 CountedList = Annotated[JsonResponse[list[_Value]], TOTAL_COUNT]
 
 
-def answer(
+def respond(
     request: web.Request, body: _Value, *, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> JsonResponse[_Value]:
     """Return a response with `body` as JSON. `body` is a struct or a JSON value."""
-    return answer_bytes(request, encode(body), status=status, headers=headers)
+    return respond_bytes(request, encode(body), status=status, headers=headers)
 
 
-def answer_bytes(
+def respond_bytes(
     request: web.Request, body: bytes, *, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> JsonResponse[Any]:
     """Return a response with `body`, which is already encoded as JSON."""
@@ -65,7 +65,7 @@ PROBLEM_JSON: Final = "application/problem+json"
 ProblemResponse = Annotated[web.Response, MediaTypes({PROBLEM_JSON: schema_ref("Problem")})]
 
 
-class FieldError(msgspec.Struct, frozen=True):
+class FieldErrorSchema(msgspec.Struct, frozen=True):
     """A problem in one field, and how to fix it."""
 
     field: str
@@ -73,17 +73,17 @@ class FieldError(msgspec.Struct, frozen=True):
     message: str
 
 
-class ProblemShape(msgspec.Struct, frozen=True):
+class ProblemSchema(msgspec.Struct, frozen=True):
     """An error, as in RFC 9457."""
 
     title: str
     status: int
     detail: str
-    errors: Sequence[FieldError]
+    errors: Sequence[FieldErrorSchema]
     type: str = "about:blank"
 
 
-class Problem(Exception):
+class HttpError(Exception):
     """Raised to respond with an error. `errors` holds (field, message) pairs."""
 
     def __init__(
@@ -96,11 +96,11 @@ class Problem(Exception):
         super().__init__(detail)
         self.status = status
         self.detail = detail
-        self.errors = [FieldError(_sanitize(field), _sanitize(message)) for field, message in errors]
+        self.errors = [FieldErrorSchema(_sanitize(field), _sanitize(message)) for field, message in errors]
         self.headers = headers
 
     def response(self) -> web.Response:
-        document = ProblemShape(HTTPStatus(self.status).phrase, self.status, _sanitize(self.detail), self.errors)
+        document = ProblemSchema(HTTPStatus(self.status).phrase, self.status, _sanitize(self.detail), self.errors)
         return web.Response(
             body=msgspec.json.encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON
         )
@@ -111,9 +111,9 @@ def _sanitize(text: str) -> str:
     return text.encode("utf-8", "replace").decode()
 
 
-def invalid(*errors: tuple[str, str]) -> Problem:
+def invalid(*errors: tuple[str, str]) -> HttpError:
     """Return a 400 for invalid values, given as (field, message) pairs."""
-    return Problem(400, str(SpecError(list(errors))), errors)
+    return HttpError(400, str(SpecError(list(errors))), errors)
 
 
 def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _Value:
@@ -124,54 +124,62 @@ def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _V
         raise invalid((field, str(error))) from None
 
 
-def no_job(name: str) -> Problem:
-    return Problem(404, f"there is no job {name[:80]!r}")
+def no_job(name: str) -> HttpError:
+    return HttpError(404, f"there is no job {name[:80]!r}")
 
 
-def no_execution(execution: str, job: str = "") -> Problem:
+def no_execution(execution: str, job: str = "") -> HttpError:
     where = f"job {job!r} has" if job else "there is"
-    return Problem(404, f"{where} no execution {execution[:200]!r}")
+    return HttpError(404, f"{where} no execution {execution[:200]!r}")
 
 
-def unauthorized(detail: str) -> Problem:
-    return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron"'})
+def unauthorized(detail: str) -> HttpError:
+    return HttpError(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron"'})
 
 
-def retry_later(detail: str, status: int = 503) -> Problem:
-    return Problem(status, detail, headers={"Retry-After": "1"})
+def retry_later(detail: str, status: int = 503) -> HttpError:
+    return HttpError(status, detail, headers={"Retry-After": "1"})
 
 
-EXPECTED: Final = (Problem, SpecError, JobError, StoreError, HistoryError)
+EXPECTED_ERRORS: Final = (HttpError, SpecError, JobError, StoreError, HistoryError)
 """The exceptions that handlers raise on purpose. `to_problem` turns them into responses."""
 
 
-def problem(error: Exception) -> Problem:
+def to_problem(error: Exception) -> HttpError:
     """Return the problem to respond with for one of the `EXPECTED_ERRORS`."""
     match error:
-        case Problem():
+        case HttpError():
             return error
         case SpecError():
-            return Problem(400, str(error), error.errors)
-        case JobNotFound() | PingNotFound() | LinkNotFound():
-            return Problem(404, str(error))
-        case LinkExpired():
-            return Problem(410, str(error))
-        case HasDependents() | NameTaken() | Owned() | RunsHere() | CannotStart() | WrongSide() | NotBroken():
-            return Problem(409, str(error), [(error.field, str(error))])
-        case EditConflict():
-            return Problem(412, str(error))
+            return HttpError(400, str(error), error.errors)
+        case JobNotFoundError() | PingNotFoundError() | LinkNotFoundError():
+            return HttpError(404, str(error))
+        case LinkExpiredError():
+            return HttpError(410, str(error))
+        case (
+            HasDependentsError()
+            | RecordExistsError()
+            | OwnedByDirectoryError()
+            | NotExternalError()
+            | CannotStartError()
+            | WrongSchedulerError()
+            | NotBrokenError()
+        ):
+            return HttpError(409, str(error), [(error.field, str(error))])
+        case EditConflictError():
+            return HttpError(412, str(error))
         case JobError():
-            return Problem(400, str(error), [(error.field, str(error))])
-        case StoreFull():
-            return Problem(507, f"the store is full and nothing was written: {error}")
-        case HistoryRejected():
-            return Problem(413, f"the run history can't hold this: {error}")
-        case HistoryFull():
-            return Problem(507, f"the run history is full: {error}")
-        case TooLarge():
-            return Problem(413, f"the job is too large to store: {error}")
-        case OutcomeUnknown():
-            return Problem(
+            return HttpError(400, str(error), [(error.field, str(error))])
+        case StoreFullError():
+            return HttpError(507, f"the store is full and nothing was written: {error}")
+        case HistoryRejectedError():
+            return HttpError(413, f"the run history can't hold this: {error}")
+        case HistoryFullError():
+            return HttpError(507, f"the run history is full: {error}")
+        case CommitTooLargeError():
+            return HttpError(413, f"the job is too large to store: {error}")
+        case OutcomeUnknownError():
+            return HttpError(
                 503,
                 f"the store did not answer, so the change may have been written: read before you retry ({error})",
             )

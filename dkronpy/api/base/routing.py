@@ -17,18 +17,18 @@ from typing import Any, ClassVar, NamedTuple, TypeVar, cast, get_args, get_origi
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context, ContextUser
+from dkronpy.api.base.access import requires
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.describe import Doc, HttpHeader
-from dkronpy.api.base.idempotency import once
+from dkronpy.api.base.idempotency import make_idempotent
 from dkronpy.api.base.parameters import InBody, InPath
 from dkronpy.api.base.query import Alias, InQuery
-from dkronpy.api.base.responses import answer, parse_field
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.records import Deed
-from dkronpy.core.model.unknown_fields import check_names, unknown_fields
+from dkronpy.api.base.responses import parse_field, respond
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.records import IdempotentRequest
+from dkronpy.core.model.unknown_fields import find_unknown_fields, reject_synonyms
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.core.values.fields import SpecError, parse_document
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[object]])
 _Reader = Callable[[web.Request], Any]
@@ -39,7 +39,7 @@ class route:  # in lower case, because it is a decorator
     """Declares that a method handles the requests to an `endpoint` such as `GET /v1/jobs/{job}`."""
 
     endpoint: str
-    permission: Need
+    permission: Permission
     status: int = 200
     errors: Collection[int] = ()
     """The error statuses besides those that follow from the permission, the arguments and `replay`."""
@@ -47,7 +47,7 @@ class route:  # in lower case, because it is a decorator
     """The types of the responses that are neither the handler's result nor a problem document, by status."""
     headers: Collection[HttpHeader] = ()
     """The request headers that the handler reads."""
-    replay: Callable[[Any, web.Request, Deed], web.Response] | None = None
+    replay: Callable[[Any, web.Request, IdempotentRequest], web.Response] | None = None
     """The method that responds instead of the handler when a request is repeated with its `Idempotency-Key`."""
     allow_head: bool = True
     operation_id: str = ""
@@ -109,18 +109,18 @@ def _read_query(key: str, source: InQuery, default: object, request: web.Request
 
 async def _read_document(record: type[Document], body: InBody, request: web.Request) -> Document:
     data = await body.read(request)
-    if body.strict and (unknown := unknown_fields(record, data)):
+    if body.strict and (unknown := find_unknown_fields(record, data)):
         raise SpecError(unknown)
     if body.no_synonyms:
-        check_names(data, body.no_synonyms)
-    return validated(record, data)
+        reject_synonyms(data, body.no_synonyms)
+    return parse_document(record, data)
 
 
 class Resource:
     """A group of routes. openapi.yaml lists them under the class's `tag`, and leaves out a class without one."""
 
     tag: ClassVar[str]
-    _context: Context
+    _context: ApiContext
     """Set by `ContextResource`. Other resources can't use `replay` or `InPath.load`."""
 
     def __init_subclass__(cls, tag: str = "") -> None:
@@ -136,9 +136,9 @@ class Resource:
             method, path = declared.endpoint.split()
             serve = self._bind(handler, path, declared.status)
             if declared.replay is not None:
-                serve = once(self._context, serve, partial(declared.replay, self))
+                serve = make_idempotent(self._context, serve, partial(declared.replay, self))
             options = {"allow_head": declared.allow_head} if method == "GET" else {}
-            yield web.route(method, path, needs(declared.permission)(serve), **options)
+            yield web.route(method, path, requires(declared.permission)(serve), **options)
 
     def _bind(self, handler: Callable[..., Awaitable[object]], path: str, status: int) -> Handler:
         """Return an aiohttp handler that reads the arguments, calls `handler` and encodes its result."""
@@ -157,7 +157,7 @@ class Resource:
             result = await handler(self, request, **arguments)
             if web.StreamResponse in type(result).__mro__:  # `isinstance` is slow with this abstract base class.
                 return cast("web.StreamResponse", result)
-            return web.Response(status=204) if result is None else answer(request, result, status=status)
+            return web.Response(status=204) if result is None else respond(request, result, status=status)
 
         return serve
 

@@ -10,25 +10,25 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.responses import HttpError
 
 log = logging.getLogger(__name__)
 
-KEEP_ALIVE: Final = 5.0
+KEEP_ALIVE_SECONDS: Final = 5.0
 """After this time without an event, a comment keeps the connection open in clients and proxies. A stream also checks at
 this interval whether its client may still read it."""
 MAX_STREAMS: Final = 200
-MAX_WAITING: Final = 8 << 20
+MAX_QUEUED_BYTES: Final = 8 << 20
 """A client is disconnected when more than this is queued for it."""
 _HEADERS: Final = {"Content-Type": "text/event-stream", "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
 
 
-def sent_event(event: str, data: bytes, id: str) -> bytes:
+def encode_event(event: str, data: bytes, id: str) -> bytes:
     """Return an encoded event. `data` must be a single line, as JSON is."""
     return b"id: %b\nevent: %b\ndata: %b\n\n" % (id.encode(), event.encode(), data)
 
 
-class Stream:
+class SseStream:
     """The response to one client. `put` queues events, and `run` writes them. A client that falls too far behind is
     disconnected. The stream also ends when `admits` no longer returns true for the request."""
 
@@ -50,7 +50,7 @@ class Stream:
             return
         self._queue.append(event)
         self._queued_bytes += len(event)
-        if self._queued_bytes > MAX_WAITING:
+        if self._queued_bytes > MAX_QUEUED_BYTES:
             log.warning("disconnected a client that reads events too slowly", extra={"peer": self._request.remote})
             self.end()
             if self._request.transport is not None:
@@ -82,7 +82,7 @@ class Stream:
         self._wake = event
         if not self._ended:
             try:
-                async with asyncio.timeout(KEEP_ALIVE):
+                async with asyncio.timeout(KEEP_ALIVE_SECONDS):
                     await event.wait()
             except TimeoutError:
                 await self._response.write(b": keep-alive\n\n")
@@ -91,13 +91,13 @@ class Stream:
 
     def _is_admitted(self) -> bool:
         now = time.monotonic()
-        if now - self._last_access_check < KEEP_ALIVE:
+        if now - self._last_access_check < KEEP_ALIVE_SECONDS:
             return True
         self._last_access_check = now
         return self._admits(self._request)
 
 
-class Streams:
+class SseStreams:
     """All open streams of a node. `admits` says whether the sender of a request may still read its stream, and
     `add_headers` adds the headers that every response has."""
 
@@ -106,7 +106,7 @@ class Streams:
     ) -> None:
         self._admits = admits
         self._add_headers = add_headers
-        self._open: set[Stream] = set()
+        self._open: set[SseStream] = set()
 
     async def begin(self, request: web.Request, response: web.StreamResponse) -> None:
         """Begin any response that is sent in parts."""
@@ -118,14 +118,14 @@ class Streams:
         for stream in self._open:
             stream.end()
 
-    async def serve(self, request: web.Request, writer: Callable[[Stream], Awaitable[None]]) -> web.StreamResponse:
+    async def serve(self, request: web.Request, writer: Callable[[SseStream], Awaitable[None]]) -> web.StreamResponse:
         """Stream the events that `writer` writes, until it returns or the client disconnects.
 
         Raises HttpError 503 if too many streams are open."""
         if len(self._open) >= MAX_STREAMS:
-            raise Problem(503, f"{MAX_STREAMS} event streams are already open: close some of them")
+            raise HttpError(503, f"{MAX_STREAMS} event streams are already open: close some of them")
         response = web.StreamResponse(headers=_HEADERS)
-        stream = Stream(request, response, self._admits)
+        stream = SseStream(request, response, self._admits)
         self._open.add(stream)
         try:
             await self.begin(request, response)

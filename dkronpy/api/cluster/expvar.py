@@ -10,13 +10,13 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 
 
-class MemoryShape(msgspec.Struct, frozen=True):
+class MemorySchema(msgspec.Struct, frozen=True):
     """The memory of the server's process, under the names that Go has for it."""
 
     Alloc: int
@@ -31,28 +31,30 @@ class MemoryShape(msgspec.Struct, frozen=True):
     """Always empty. Datadog's check fails without it."""
 
 
-class DebugVariablesShape(msgspec.Struct, frozen=True):
+class DebugVariablesSchema(msgspec.Struct, frozen=True):
     """What Dkron publishes by Go's expvar."""
 
     cmdline: list[str]
     """The program and its command. Options are left out, because they may contain secrets."""
     cron_entries: dict[str, str]
     """On the leader, a line about each job that is enabled and has a schedule, by name. Empty on other servers."""
-    memstats: MemoryShape
+    memstats: MemorySchema
     node: str
     scheduler_started: int
     """1 on the leader, else 0."""
 
 
 class ExpvarRoutes(ContextResource, tag="cluster"):
-    @route("GET /debug/vars", Need.VIEW_ALL)
-    async def debug_variables(self, request: web.Request) -> DebugVariablesShape:
+    @route("GET /debug/vars", Permission.VIEW_ALL)
+    async def debug_variables(self, request: web.Request) -> DebugVariablesSchema:
         """The variables that Dkron publishes by Go's expvar, for monitors that read them."""
-        leads = self._cluster.leading()
+        leads = self._cluster.is_leader()
         jobs = self._context.jobs(request) if leads else []
-        entries = {stored.value.name: line async for stored in unhurried(jobs) if (line := _format_entry(stored.value))}
+        entries = {
+            stored.value.name: line async for stored in cooperatively(jobs) if (line := _format_entry(stored.value))
+        }
         node = self._settings().node_name
-        return DebugVariablesShape([sys.argv[0], "agent"], entries, _measure_memory(), node, int(leads))
+        return DebugVariablesSchema([sys.argv[0], "agent"], entries, _measure_memory(), node, int(leads))
 
 
 def _format_entry(job: Job) -> str:
@@ -64,7 +66,7 @@ def _format_entry(job: Job) -> str:
     return f"Job: {job.name}, scheduled at: {schedules}, tags:map[{tags}]"
 
 
-def _measure_memory() -> MemoryShape:
+def _measure_memory() -> MemorySchema:
     resident = int(Path("/proc/self/statm").read_text().split()[1]) * mmap.PAGESIZE
     collections = sum(generation["collections"] for generation in gc.get_stats())
-    return MemoryShape(resident, resident, resident, collections, [])
+    return MemorySchema(resident, resident, resident, collections, [])

@@ -13,17 +13,17 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.cluster.config import Address, Backend, Settings
-from dkronpy.cluster.config.keys import Key, ValueKind
-from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT, etcd_port_for
-from dkronpy.cluster.replication.etcd.versions import INSTALL
+from dkronpy.cluster.config import Backend, HostPort, Settings
+from dkronpy.cluster.config.keys import SettingKey, ValueKind
+from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, RPC_PORT, SETTING_KEYS, etcd_port_for
+from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.values.units import format_duration, format_size
-from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE, bound
+from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, bind_socket
 
 
-class CommandLineShape(msgspec.Struct, frozen=True):
+class CommandLineSchema(msgspec.Struct, frozen=True):
     """A command line of `dkron`."""
 
     environment: dict[str, str]
@@ -32,19 +32,19 @@ class CommandLineShape(msgspec.Struct, frozen=True):
     """The words after `dkron`."""
 
 
-class JoinCommandShape(msgspec.Struct, frozen=True):
+class JoinCommandSchema(msgspec.Struct, frozen=True):
     """How to start another node."""
 
-    command: CommandLineShape
+    command: CommandLineSchema
     same_machine: bool
     """Whether the cluster only listens on loopback, so that the command is for the machine of this server."""
     notes: list[str]
     """What else the new node needs, such as passwords and files."""
-    restart: CommandLineShape | msgspec.UnsetType
+    restart: CommandLineSchema | msgspec.UnsetType
     """With `same_machine`: how to start this server again so that other machines can join."""
 
 
-class NoPlace(Exception):
+class NoFreePortsError(Exception):
     """This machine has no free ports for another node."""
 
 
@@ -79,18 +79,18 @@ _LOOPBACK_PATTERN: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|
 _MAX_LOCAL_NODES: Final = 100
 
 
-def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinCommandShape:
+def build_join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinCommandSchema:
     """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` belong to this server, and `key`
     is the cluster's gossip key in base64, or empty. Raises NoFreePortsError."""
-    same_machine = settings.advertise_addr.loopback
-    names = _AGENT_SETTINGS if agent else KEYS.keys() - _COMPUTED_SETTINGS - _PER_NODE_SETTINGS
+    same_machine = settings.advertise_addr.is_loopback
+    names = _AGENT_SETTINGS if agent else SETTING_KEYS.keys() - _COMPUTED_SETTINGS - _PER_NODE_SETTINGS
     if settings.history_file:
         names = names - {"history"}
-    shared = _SettingFlags(settings, [name for name in KEYS if name in names])
+    shared = _SettingFlags(settings, [name for name in SETTING_KEYS if name in names])
     arguments = ["agent", *([] if agent else ["--server"])]
     for node in nodes:
-        if node.alive and node.tags.get("dkron_server") == "true":
-            arguments += ["--retry-join", str(Address(node.addr, node.port))]
+        if node.is_alive and node.tags.get("dkron_server") == "true":
+            arguments += ["--retry-join", str(HostPort(node.addr, node.port))]
     if not agent and settings.backend is Backend.EMBEDDED:
         arguments.append("--bootstrap-expect=2")  # so that it never starts a cluster of its own
     notes = [*shared.withheld_note()]
@@ -100,11 +100,11 @@ def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent
         arguments += _remote_node_flags(settings, agent=agent)
         notes += [*shared.machine_notes(), *_remote_node_notes(settings, agent=agent)]
     if not agent and settings.backend is Backend.EMBEDDED:
-        notes.append(f"Every server, this one too, needs the program etcd: {INSTALL}")
+        notes.append(f"Every server, this one too, needs the program etcd: {INSTALL_ADVICE}")
     if tags := shlex.join(_SettingFlags(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
-    command = CommandLineShape({KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
-    return JoinCommandShape(
+    command = CommandLineSchema({SETTING_KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
+    return JoinCommandSchema(
         command, same_machine, notes, _restart_command(settings, key) if same_machine else msgspec.UNSET
     )
 
@@ -126,12 +126,12 @@ class _SettingFlags:
             if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
                 continue
             # Secret settings are declared with `repr=False`. The history's URL can be shown without its password.
-            if (field.repr or name == "history") and KEYS[name].kind is not ValueKind.TEXT:
-                self._add(KEYS[name], value)
+            if (field.repr or name == "history") and SETTING_KEYS[name].kind is not ValueKind.TEXT:
+                self._add(SETTING_KEYS[name], value)
             else:
-                self._withheld.append(KEYS[name].variable)
+                self._withheld.append(SETTING_KEYS[name].variable)
 
-    def _add(self, key: Key, value: Any) -> None:
+    def _add(self, key: SettingKey, value: Any) -> None:
         if value is True:
             self.arguments.append(f"--{key.flag}")
             return
@@ -142,14 +142,14 @@ class _SettingFlags:
                 text = self._strip_passwords(key, text)
             self.arguments += [f"--{key.flag}", text]
 
-    def _strip_passwords(self, key: Key, address: str) -> str:
+    def _strip_passwords(self, key: SettingKey, address: str) -> str:
         """Return the address of a database or a store without its passwords, and record its files and local hosts."""
         without_password = _PASSWORD_PATTERN.sub(r"\1@", address)
         public = _SECRET_PATTERN.sub("", without_password).rstrip("?&")
         if public != without_password or (public != address and key.name != "history"):
             self._withheld.append(f"the passwords in --{key.flag}")
         elif public != address:
-            self._withheld.append(KEYS["history-password"].variable)
+            self._withheld.append(SETTING_KEYS["history-password"].variable)
         self._files += _FILE_OPTION_PATTERN.findall(public)
         if _LOOPBACK_PATTERN.search(public):
             self._local.append(f"--{key.flag} {public}")
@@ -169,9 +169,9 @@ class _SettingFlags:
             yield f"Write addresses that the new machine reaches in place of: {', '.join(self._local)}"
 
 
-def _format_values(key: Key, value: Any) -> list[str]:
+def _format_values(key: SettingKey, value: Any) -> list[str]:
     """Return a setting as users write it: one text for each time that its flag is given."""
-    if value is None or value in ((), NO_LIMIT):
+    if value is None or value in ((), UNLIMITED_AGE_OR_SIZE):
         return ["none"]
     if key.kind is ValueKind.TAGS:
         return [f"{name}={text}" for name, text in value.items()]
@@ -179,7 +179,7 @@ def _format_values(key: Key, value: Any) -> list[str]:
         return [str(item) for item in value]
     if isinstance(value, Path):
         return [str(value.absolute())]
-    return [{"DURATION": format_duration, "SIZE": format_size}.get(key.about.placeholder, str)(value)]
+    return [{"DURATION": format_duration, "SIZE": format_size}.get(key.info.placeholder, str)(value)]
 
 
 # ---- A node on another machine.
@@ -190,15 +190,17 @@ def _remote_node_flags(settings: Settings, *, agent: bool) -> list[str]:
     arguments = ["--bind-addr", str(_any_address(settings.advertise_addr.host, settings.bind_port or GOSSIP_PORT))]
     if settings.rpc_port not in (0, RPC_PORT):
         arguments += ["--rpc-port", str(settings.rpc_port)]
-    http = settings.http_addr if settings.http_addr.loopback else _any_address(settings.http_host, settings.http_port)
-    if not agent and http != Address("127.0.0.1", HTTP_PORT):
+    http = (
+        settings.http_addr if settings.http_addr.is_loopback else _any_address(settings.http_host, settings.http_port)
+    )
+    if not agent and http != HostPort("127.0.0.1", HTTP_PORT):
         arguments += ["--http-addr", str(http)]
     return arguments
 
 
-def _any_address(host: str, port: int) -> Address:
+def _any_address(host: str, port: int) -> HostPort:
     """Return the address of all interfaces in the family of a host."""
-    return Address(EVERYWHERE if ":" in host else ALL_IPV4, port)
+    return HostPort(ALL_INTERFACES if ":" in host else ALL_IPV4, port)
 
 
 def _remote_node_notes(settings: Settings, *, agent: bool) -> Iterator[str]:
@@ -220,10 +222,10 @@ def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: boo
     taken = {node.name for node in nodes}
     for number in range(2, _MAX_LOCAL_NODES):
         name, data_dir = f"{settings.node_name[:120]}-{number}", Path(f"{settings.data_dir.resolve()}-{number}")
-        gossip = Address(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
-        http = Address(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
+        gossip = HostPort(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
+        http = HostPort(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
         rpc = (settings.rpc_port or RPC_PORT) + number - 1
-        addresses = [gossip, http, Address(gossip.host, rpc), Address(gossip.host, etcd_port_for(rpc))]
+        addresses = [gossip, http, HostPort(gossip.host, rpc), HostPort(gossip.host, etcd_port_for(rpc))]
         if name in taken or data_dir.exists() or not all(map(_is_free, addresses)):
             continue
         arguments = ["--node-name", name, "--data-dir", str(data_dir), "--bind-addr", str(gossip)]
@@ -234,24 +236,26 @@ def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: boo
         if settings.history_file not in (None, settings.data_dir / "history.db"):
             arguments += ["--history", f"sqlite:{data_dir / 'history.db'}"]
         return [*arguments, "--http-addr", str(http)]
-    raise NoPlace(f"there are no free ports for another node above those of {settings.node_name}: choose them yourself")
+    raise NoFreePortsError(
+        f"there are no free ports for another node above those of {settings.node_name}: choose them yourself"
+    )
 
 
-def _is_free(address: Address) -> bool:
+def _is_free(address: HostPort) -> bool:
     """Whether a node could listen there, by TCP and UDP."""
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            bound(address.host, address.port, kind).close()
+            bind_socket(address.host, address.port, kind).close()
     except OSError:
         return False
     return address.port <= 65535
 
 
-def _restart_command(settings: Settings, key: str) -> CommandLineShape:
+def _restart_command(settings: Settings, key: str) -> CommandLineSchema:
     """Return the command line of this server with an address that other machines reach, and with a key."""
     bind = _any_address(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
     arguments = ["agent", "--server", "--bind-addr", str(bind)]
     arguments += ["--data-dir", str(settings.data_dir.absolute())]
-    arguments += _SettingFlags(settings, [name for name in KEYS if name not in _COMPUTED_SETTINGS]).arguments
+    arguments += _SettingFlags(settings, [name for name in SETTING_KEYS if name not in _COMPUTED_SETTINGS]).arguments
     key = key or base64.b64encode(secrets.token_bytes(32)).decode()
-    return CommandLineShape({KEYS["encrypt"].variable: key}, arguments)
+    return CommandLineSchema({SETTING_KEYS["encrypt"].variable: key}, arguments)

@@ -15,18 +15,18 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from dkronpy.api.base.describe import STRING, MediaTypes
-from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.responses import JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, Resource, route
-from dkronpy.api.base.shapes import Availability, Timestamp
+from dkronpy.api.base.schemas import Availability, Timestamp
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.history.contract import History, HistoryError
 
 # ---- Checks whether the history is available. Only the leader writes to it, so the other servers need a check.
 
-EVERY: Final = 5.0
-PATIENCE: Final = 10.0
+CHECK_INTERVAL_SECONDS: Final = 5.0
+HISTORY_TIMEOUT_SECONDS: Final = 10.0
 
 
 class HistoryCheck:
@@ -36,14 +36,14 @@ class HistoryCheck:
         self._history = history
         self._running: asyncio.Task[None] | None = None
         self._next_check_at = 0.0
-        self.answers = True
+        self.is_available = True
         """The result of the last check."""
 
     def check(self) -> asyncio.Task[None]:
         """Return the task of the current or latest check. Start a new check if the latest is too old."""
         now = asyncio.get_running_loop().time()
         if self._running is None or (self._running.done() and now >= self._next_check_at):
-            self._next_check_at = now + EVERY
+            self._next_check_at = now + CHECK_INTERVAL_SECONDS
             self._running = asyncio.create_task(self._run())
             # Fetching the exception keeps asyncio from logging it if nothing awaits the task.
             self._running.add_done_callback(lambda done: done.cancelled() or done.exception())
@@ -51,12 +51,12 @@ class HistoryCheck:
 
     async def _run(self) -> None:
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(HISTORY_TIMEOUT_SECONDS):
                 await self._history.get("", 0, 0, "")
         except (HistoryError, TimeoutError):
-            self.answers = False
+            self.is_available = False
         else:
-            self.answers = True
+            self.is_available = True
 
 
 # ---- /health, /readiness and /liveness: whether anything is wrong, whether to send requests, and whether to restart.
@@ -70,7 +70,7 @@ _StaleSince = Annotated[
 ]
 
 
-class HealthShape(msgspec.Struct, frozen=True):
+class HealthSchema(msgspec.Struct, frozen=True):
     """Whether this server has a problem that needs attention. Empty lists are left out."""
 
     status: Literal["healthy", "unhealthy"]
@@ -89,7 +89,7 @@ class HealthShape(msgspec.Struct, frozen=True):
     """How many jobs have failed and not worked since, if there are any."""
 
 
-class ReadinessShape(msgspec.Struct, frozen=True):
+class ReadinessSchema(msgspec.Struct, frozen=True):
     """Whether this server takes requests."""
 
     status: Literal["ready", "stopping"]
@@ -97,7 +97,7 @@ class ReadinessShape(msgspec.Struct, frozen=True):
     stale_since: _StaleSince | UnsetType
 
 
-class LivenessShape(msgspec.Struct, frozen=True):
+class LivenessSchema(msgspec.Struct, frozen=True):
     """The server is running."""
 
     status: Literal["alive"] = "alive"
@@ -109,19 +109,23 @@ _MISSING_DEPENDENCY_WARNING: Final = (
 
 
 class HealthRoutes(ContextResource, tag="cluster"):
-    @route("GET /health", Need.NOTHING, responses={503: HealthShape})
-    async def health(self, request: web.Request) -> JsonResponse[HealthShape]:
+    @route("GET /health", Permission.NOTHING, responses={503: HealthSchema})
+    async def health(self, request: web.Request) -> JsonResponse[HealthSchema]:
         """The server's health, and the leader. For people and alerts; needs no token.
 
         200: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
         503: Something needs attention; `issues` says what."""
         issues = [*self._services.faults()]
         mirror, (store, stale_since) = self._mirror, self._store_status()
-        lacking = [_MISSING_DEPENDENCY_WARNING] if any(map(self._context.provisions.lack, mirror.references)) else ()
+        lacking = (
+            [_MISSING_DEPENDENCY_WARNING]
+            if any(map(self._context.provisions.describe_missing, mirror.references))
+            else ()
+        )
         alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
-        body = HealthShape(
+        body = HealthSchema(
             status="unhealthy" if issues else "healthy",
-            leader=self._cluster.leading(),
+            leader=self._cluster.is_leader(),
             leader_name=self._cluster.leader(),
             store=store,
             stale_since=stale_since,
@@ -131,27 +135,27 @@ class HealthRoutes(ContextResource, tag="cluster"):
             jobs_in_outage=len(mirror.outages) or UNSET,
         )
         # Alarms and outages don't change the status, because a load balancer would then take out every server.
-        return answer(request, body, status=503 if issues else 200)
+        return respond(request, body, status=503 if issues else 200)
 
-    @route("GET /readiness", Need.NOTHING, responses={503: ReadinessShape})
-    async def readiness(self, request: web.Request) -> JsonResponse[ReadinessShape]:
+    @route("GET /readiness", Permission.NOTHING, responses={503: ReadinessSchema})
+    async def readiness(self, request: web.Request) -> JsonResponse[ReadinessSchema]:
         """Whether this server accepts requests. For load balancers; needs no token.
 
         200: The server is ready. While the store is unavailable, it handles reads from its copy and rejects writes.
         503: The server is stopping."""
-        stops = self._cluster.stopping()
-        body = ReadinessShape("stopping" if stops else "ready", *self._store_status())
-        return answer(request, body, status=503 if stops else 200)
+        stops = self._cluster.is_stopping()
+        body = ReadinessSchema("stopping" if stops else "ready", *self._store_status())
+        return respond(request, body, status=503 if stops else 200)
 
-    @route("GET /liveness", Need.NOTHING)
-    async def liveness(self, request: web.Request) -> LivenessShape:
+    @route("GET /liveness", Permission.NOTHING)
+    async def liveness(self, request: web.Request) -> LivenessSchema:
         """Whether this server is alive. If it does not respond, restart it. Needs no token."""
         # Nothing is checked: a hanging event loop can't respond, and a server exits if it loses an essential part.
-        return LivenessShape()
+        return LivenessSchema()
 
     def _store_status(self) -> tuple[Availability, str | UnsetType]:
         since = self._services.stale_since()
-        return ("ok", UNSET) if since is None else ("unavailable", rfc3339(since))
+        return ("ok", UNSET) if since is None else ("unavailable", format_rfc3339(since))
 
 
 # ---- GET /metrics: the metrics in Prometheus' text format.
@@ -165,12 +169,12 @@ class MetricsRoutes(Resource, tag="cluster"):
         self._jobs = jobs
         self._scrape_lock = asyncio.Lock()
 
-    @route("GET /metrics", Need.VIEW_ALL, operation_id="metrics")
+    @route("GET /metrics", Permission.VIEW_ALL, operation_id="metrics")
     async def get(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"text/plain": STRING})]:
         """The metrics in Prometheus' text format."""
         # The event loop owns the data, so it collects the metrics. Formatting takes longer, so a thread does that.
         async with self._scrape_lock:
-            metrics, lead = self._metrics, self._metrics.lead if self._jobs else None
+            metrics, lead = self._metrics, self._metrics.leader_view if self._jobs else None
             begun = time.perf_counter()
             families = [family for family in metrics.registry.collect() if self._jobs or not _has_job_label(family)]
             rows = None if lead is None else (lead.rows(), lead.running())
@@ -178,8 +182,8 @@ class MetricsRoutes(Resource, tag="cluster"):
             def format_metrics() -> bytes:
                 texts = [generate_latest(_FixedCollector(families)).decode()]
                 if rows is not None:
-                    texts.extend(metrics.text.parts(*rows))
-                    texts.append(metrics.text.about(time.perf_counter() - begun))
+                    texts.extend(metrics.job_renderer.render(*rows))
+                    texts.append(metrics.job_renderer.render_exporter_metrics(time.perf_counter() - begun))
                 return "".join(texts).encode()  # more than 200 MB with 100,000 jobs, so copy it only once
 
             body = await asyncio.to_thread(format_metrics)

@@ -11,33 +11,27 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingNode, PathText
 from dkronpy.api.base.query import QueryEntries, QueryText, integer
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import (
-    DrainShape,
-    NodeLimitsShape,
-    StatusText,
-    drain_shape,
-    limits_shape,
-)
-from dkronpy.cluster.config.keys import suggestion
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import DrainSchema, NodeLimitsSchema, StatusText, describe_drain, describe_limits
+from dkronpy.cluster.config.keys import did_you_mean
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.options.executors import known
-from dkronpy.core.options.options import Description, OptionType
-from dkronpy.core.planner.placement.targeting import able, matching
+from dkronpy.core.options.executors import known_executors
+from dkronpy.core.options.options import OptionType, PluginDescription
+from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
 from dkronpy.util.net.hosts import join_host_port
 
 # ---- /v1/nodes: the nodes, the number of their executions, and the jobs that can run on them.
 
-MAX_NAMES: Final = 1000
+MAX_LISTED_JOBS: Final = 1000
 
 
-class NodeShape(msgspec.Struct, frozen=True, gc=False):
+class NodeSchema(msgspec.Struct, frozen=True, gc=False):
     """A node, and the number of its executions."""
 
     name: str
@@ -48,15 +42,15 @@ class NodeShape(msgspec.Struct, frozen=True, gc=False):
     leader: bool
     version: str
     tags: dict[str, str]
-    drained: DrainShape | None
-    limits: NodeLimitsShape | None
+    drained: DrainSchema | None
+    limits: NodeLimitsSchema | None
     running: int
     """Executions that run on it."""
     ordered: int
     """Executions that were sent to the node and have not started."""
 
 
-class NodeWithJobsShape(NodeShape, frozen=True, gc=False):
+class NodeWithJobsSchema(NodeSchema, frozen=True, gc=False):
     """A node, and the jobs that can run on it."""
 
     jobs: list[str]
@@ -64,43 +58,43 @@ class NodeWithJobsShape(NodeShape, frozen=True, gc=False):
 
 
 class NodeRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/nodes", Need.SIGN_IN)
+    @route("GET /v1/nodes", Permission.SIGN_IN)
     async def nodes(
         self, request: web.Request, tags: QueryEntries, executor: QueryText, su: QueryText
-    ) -> list[NodeShape]:
+    ) -> list[NodeSchema]:
         """The nodes, with the number of executions on each. Sorted by name.
 
         tags: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
         executor: Leaves out the nodes whose limits forbid jobs with this executor.
         su: With `executor=shell`, the job's user. The default is the agent's user."""
-        members = sorted(self._context.surroundings(request).members, key=lambda member: member.name)
+        members = sorted(self._context.scope(request).members, key=lambda member: member.name)
         if tags:
-            picked = set(matching(dict(tags), self._undrained(members)))
+            picked = set(matching_node_names(dict(tags), self._undrained(members)))
             members = [member for member in members if member.name in picked]
         if executor:
             members = [member for member in members if not member.refusal(executor, {"su": su})]
         return self._describe_nodes(members, self._context.visibility(request))
 
-    @route("GET /v1/nodes/{node}", Need.SIGN_IN)
+    @route("GET /v1/nodes/{node}", Permission.SIGN_IN)
     async def node(
-        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_NAMES)] = 100, member: ExistingNode
-    ) -> NodeWithJobsShape:
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED_JOBS)] = 100, member: ExistingNode
+    ) -> NodeWithJobsSchema:
         """A node, and the jobs that can run on it.
 
         limit: Of the jobs."""
         candidates = self._undrained([member])
         fitting = [
             stored.value.name
-            async for stored in unhurried(self._context.jobs(request))
-            if matching(stored.value.tags, able(stored.value, candidates))
+            async for stored in cooperatively(self._context.jobs(request))
+            if matching_node_names(stored.value.tags, capable_members(stored.value, candidates))
         ]
         (node,) = self._describe_nodes([member], self._context.visibility(request))
-        return NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
+        return NodeWithJobsSchema(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
 
     def _undrained(self, members: list[Member]) -> list[Member]:
         return [member for member in members if member.name not in self._mirror.drains]
 
-    def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeShape]:
+    def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeSchema]:
         running, dispatched = Counter[str](), Counter[str]()
         for execution in self._mirror.in_flight():
             if not (visibility.unlimited or execution.job in visibility.jobs):
@@ -111,7 +105,7 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 dispatched[execution.node] += 1
         leader = self._cluster.leader()
         return [
-            NodeShape(
+            NodeSchema(
                 name=member.name,
                 address=join_host_port(member.addr, member.port),
                 status=member.status.name.lower(),
@@ -119,8 +113,8 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 leader=member.name == leader,
                 version=member.tags.get("version", ""),
                 tags=member.tags,
-                drained=drain_shape(self._mirror.drains.get(member.name)),
-                limits=limits_shape(member.limits),
+                drained=describe_drain(self._mirror.drains.get(member.name)),
+                limits=describe_limits(member.limits),
                 running=running[member.name],
                 ordered=dispatched[member.name],
             )
@@ -131,7 +125,7 @@ class NodeRoutes(ContextResource, tag="cluster"):
 # ---- /v1/executors: what jobs can run, with the options of each, and where.
 
 
-class ExecutorOptionShape(msgspec.Struct, frozen=True):
+class ExecutorOptionSchema(msgspec.Struct, frozen=True):
     """An option in a job's `executor_config` or a channel's `notifier_config`. Its value is always a text."""
 
     name: str
@@ -146,47 +140,47 @@ class ExecutorOptionShape(msgspec.Struct, frozen=True):
     """The only possible values. Empty means any."""
 
 
-class NotifierShape(msgspec.Struct, frozen=True):
+class NotifierSchema(msgspec.Struct, frozen=True):
     """How a package sends notifications."""
 
     name: str
     description: str
-    options: list[ExecutorOptionShape]
+    options: list[ExecutorOptionSchema]
     package: str
     """The package that it belongs to, with its version; empty if it comes with dkronpy."""
 
 
-class ExecutorShape(NotifierShape, frozen=True):
+class ExecutorSchema(NotifierSchema, frozen=True):
     """What jobs can run."""
 
     nodes: list[str]
     """The nodes that can run it now."""
 
 
-def plugin_shape(plugin: Description) -> NotifierShape:
+def describe_plugin(plugin: PluginDescription) -> NotifierSchema:
     """Return the fields that notifiers and executors have in common."""
-    options = [ExecutorOptionShape(**asdict(option)) for option in plugin.options]
-    return NotifierShape(plugin.name, plugin.description, options, plugin.package)
+    options = [ExecutorOptionSchema(**asdict(option)) for option in plugin.options]
+    return NotifierSchema(plugin.name, plugin.description, options, plugin.package)
 
 
 class ExecutorRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/executors", Need.SIGN_IN)
-    async def executors(self, request: web.Request) -> list[ExecutorShape]:
+    @route("GET /v1/executors", Permission.SIGN_IN)
+    async def executors(self, request: web.Request) -> list[ExecutorSchema]:
         """The executors that jobs can have, with their options and the nodes that can run them. Sorted by name."""
-        members = self._context.surroundings(request).members
-        return [self._describe(description, members) for _, description in sorted(known().items())]
+        members = self._context.scope(request).members
+        return [self._describe(description, members) for _, description in sorted(known_executors().items())]
 
-    @route("GET /v1/executors/{executor}", Need.SIGN_IN)
-    async def executor(self, request: web.Request, name: PathText) -> ExecutorShape:
+    @route("GET /v1/executors/{executor}", Permission.SIGN_IN)
+    async def executor(self, request: web.Request, name: PathText) -> ExecutorSchema:
         """An executor.
 
         executor: The executor's name, such as `shell`."""
-        description = known().get(name)
+        description = known_executors().get(name)
         if description is None:
-            hint = suggestion(name[:80], known())
-            raise Problem(404, f"there is no executor {name[:80]!r}{hint}: GET /v1/executors lists them")
-        return self._describe(description, self._context.surroundings(request).members)
+            hint = did_you_mean(name[:80], known_executors())
+            raise HttpError(404, f"there is no executor {name[:80]!r}{hint}: GET /v1/executors lists them")
+        return self._describe(description, self._context.scope(request).members)
 
-    def _describe(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
-        nodes = [node.name for node in members if node.alive and node.can_run(executor.name)]
-        return ExecutorShape(**asdict(plugin_shape(executor)), nodes=sorted(nodes))
+    def _describe(self, executor: PluginDescription, members: Sequence[Member]) -> ExecutorSchema:
+        nodes = [node.name for node in members if node.is_alive and node.can_run(executor.name)]
+        return ExecutorSchema(**asdict(describe_plugin(executor)), nodes=sorted(nodes))

@@ -12,28 +12,28 @@ from aiohttp import web
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import JsonObject, object_of
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, parse_note
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import PauseShape, SkippedJobShape, pause_shape
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import PauseSchema, SkippedJobSchema, describe_pause
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Urgency
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.chains import definition
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 
 log = logging.getLogger(__name__)
 
-MAX_NAMED: Final = 1000
+MAX_LISTED_JOBS: Final = 1000
 _MAX_READ_RUNS: Final = 10_000
 _HISTORY_TIMEOUT_SECONDS: Final = 3.0
 _JOBS_PER_TURN: Final = 100
@@ -41,51 +41,53 @@ _PAUSE_BODY: Final = InBody(object_of(reason=NOTE_SCHEMA) | {"nullable": True})
 
 
 class PauseRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/pause", Need.SIGN_IN)
-    async def paused(self, request: web.Request) -> PauseShape:
+    @route("GET /v1/pause", Permission.SIGN_IN)
+    async def paused(self, request: web.Request) -> PauseSchema:
         """Whether all scheduling is paused."""
-        return pause_shape(self._context.shown_pause, standby=self._context.dormant)
+        return describe_pause(self._context.shown_pause, standby=self._context.is_standby)
 
-    @route("POST /v1/pause", Need.ADMIN, errors=[503, 507])
-    async def pause(self, request: web.Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseShape:
+    @route("POST /v1/pause", Permission.ADMIN, errors=[503, 507])
+    async def pause(self, request: web.Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseSchema:
         """Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing
         changes."""
         reason = parse_field("reason", parse_note, body.get("reason"))
-        pause = await self._catalog.controls.pause(reason=reason, by=by(request))
+        pause = await self._catalog.controls.pause(reason=reason, by=author_of(request))
         urgent = sum(_is_urgent(stored.value) for stored in self._context.visibility(request).jobs.values())
-        return replace(pause_shape(pause), urgent_jobs=urgent or UNSET)
+        return replace(describe_pause(pause), urgent_jobs=urgent or UNSET)
 
-    @route("POST /v1/unpause", Need.ADMIN, errors=[503, 507])
-    async def unpause(self, request: web.Request) -> PauseShape:
+    @route("POST /v1/unpause", Permission.ADMIN, errors=[503, 507])
+    async def unpause(self, request: web.Request) -> PauseSchema:
         """End the pause. Fires that were due during the pause are recorded as skipped."""
         before = self._context.shown_pause
-        pause = await self._catalog.controls.unpause(by=by(request))
-        shape = pause_shape(pause)
+        pause = await self._catalog.controls.unpause(by=author_of(request))
+        shape = describe_pause(pause)
         ended_now = pause.until > 0 and pause != before
         if ended_now and (skipped := await self._find_skipped_jobs(pause, self._context.visibility(request))):
-            worst = heapq.nsmallest(MAX_NAMED, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
+            worst = heapq.nsmallest(MAX_LISTED_JOBS, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
             shape = replace(shape, skipped=worst, skipped_jobs=len(skipped))
         return shape
 
-    async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobShape]:
+    async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobSchema]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
         a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
         recorded, exclusions = await self._read_skipped_fires(pause), self._context.exclusions
-        skipped: list[SkippedJobShape] = []
-        async for stored in unhurried([*visibility.jobs.values()], _JOBS_PER_TURN):
+        skipped: list[SkippedJobSchema] = []
+        async for stored in cooperatively([*visibility.jobs.values()], _JOBS_PER_TURN):
             if not _is_started_here(job := stored.value):
                 continue
             schedule = readable_schedule(job)
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
             if fires := [fire for fire in (due, recorded.get(job.name)) if fire is not None and fire <= pause.until]:
                 last = schedule is not None and exclusions.next_fire(job, schedule, pause.until) is None
-                skipped.append(SkippedJobShape(job.name, rfc3339(min(fires)), self._counts_as_urgent(job), last))
+                skipped.append(
+                    SkippedJobSchema(job.name, format_rfc3339(min(fires)), self._counts_as_urgent(job), last)
+                )
         return skipped
 
     async def _read_skipped_fires(self, pause: Pause) -> dict[str, TimeNs]:
         """Return each job's first skipped fire among the history's newest records. The records also cover what no
         schedule shows: triggers, runs after a parent, and fires from before an edit or a restore."""
-        query = Query(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
+        query = ExecutionQuery(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
         try:
             async with asyncio.timeout(_HISTORY_TIMEOUT_SECONDS):
                 runs, _ = await self._context.executions.newest(query, _MAX_READ_RUNS)
@@ -95,17 +97,17 @@ class PauseRoutes(ContextResource, tag="cluster"):
         jobs, exclusions = self._mirror.jobs, self._context.exclusions
         return {
             run.job: run.fire
-            async for run in unhurried(runs)
+            async for run in cooperatively(runs)
             if run.reason == Reason.PAUSED and max(run.decided, run.finished or 0) >= pause.since
-            if run.job in jobs and exclusions.at(jobs[run.job].value, run.fire) is None
+            if run.job in jobs and exclusions.find(jobs[run.job].value, run.fire) is None
         }
 
     def _counts_as_urgent(self, job: Job) -> bool:
-        return is_urgent(job, partial(definition, self._mirror), self._mirror.dependents)
+        return is_urgent(job, partial(get_job_definition, self._mirror), self._mirror.dependents)
 
 
 def _is_started_here(job: Job) -> bool:
-    return not (job.disabled or job.shadow or job.external)
+    return not (job.disabled or job.shadow or job.is_external)
 
 
 def _is_urgent(job: Job) -> bool:

@@ -11,43 +11,43 @@ import msgspec
 from aiohttp import web
 
 from dkronpy import __version__
-from dkronpy.api.base.access import EVERYBODY, by, caller
-from dkronpy.api.base.context import Keyring
+from dkronpy.api.base.access import ANONYMOUS_CALLER, author_of, caller
+from dkronpy.api.base.context import ClusterKeyring
 from dkronpy.api.base.describe import STRING, Doc, JsonObject, MediaTypes, object_of, schema_ref
-from dkronpy.api.base.pages import redirect, wants_page
+from dkronpy.api.base.pages import accepts_html, redirect_to_dashboard
 from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
 from dkronpy.api.base.query import QueryText
-from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.requests import read_json_object
 from dkronpy.api.base.responses import (
     CountedList,
+    HttpError,
     JsonResponse,
-    Problem,
     ProblemResponse,
-    answer,
     invalid,
     parse_field,
+    respond,
     retry_later,
 )
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import MemberShape, Timestamp, member_shape, one_of, time_or_null
-from dkronpy.api.jobs.validation import servers_before_shadows
+from dkronpy.api.base.schemas import MemberSchema, Timestamp, describe_member, one_of, time_or_null
+from dkronpy.api.jobs.validation import find_outdated_servers
 from dkronpy.cluster.config.values import parse_key
 from dkronpy.cluster.gossip.gossip import KeyReport
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.credentials import Via
-from dkronpy.core.model.auth.roles import OF_ALL, OF_JOB, Need
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import AuthMethod
+from dkronpy.core.model.auth.roles import GLOBAL_PERMISSIONS, JOB_PERMISSIONS, Permission
 from dkronpy.core.model.nodes.member import Member, MemberStatus, PeerState
-from dkronpy.core.model.records import ClusterSettings, WrittenSettings
-from dkronpy.core.model.unknown_fields import check_names
-from dkronpy.core.schedule.zones import default_zone, zone
-from dkronpy.core.values.environment import secrets_in
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.records import ClusterSettings, ClusterSettingsSpec
+from dkronpy.core.model.unknown_fields import reject_synonyms
+from dkronpy.core.schedule.zones import default_zone, get_zone
+from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.times import format_rfc3339
 
 # ---- The node and its cluster: index, leader, members, draining nodes, and leaving the cluster.
 
 
-class IndexShape(msgspec.Struct, frozen=True):
+class IndexSchema(msgspec.Struct, frozen=True):
     """A summary of the node. All values are strings, as Dkron's clients expect."""
 
     agent: dict[str, str]
@@ -56,7 +56,7 @@ class IndexShape(msgspec.Struct, frozen=True):
     tags: dict[str, str]
 
 
-class CallerShape(msgspec.Struct, frozen=True):
+class CallerSchema(msgspec.Struct, frozen=True):
     """Who sent the request, and what the dashboard has to know about the server."""
 
     name: str
@@ -66,13 +66,13 @@ class CallerShape(msgspec.Struct, frozen=True):
     """Whether the server demands a sign-in."""
     roles: list[dict[str, Any]]
     """The roles, as in `/v1/roles`."""
-    allows: list[Annotated[Need, one_of(*OF_JOB, *OF_ALL)]]
+    allows: list[Annotated[Permission, one_of(*JOB_PERMISSIONS, *GLOBAL_PERMISSIONS)]]
     """What the roles allow with the `job`; without one, with at least one job, with all jobs and with the cluster."""
     groups: Sequence[str]
     """The groups that the identity provider names."""
     session: bool
     """Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."""
-    via: Via
+    via: AuthMethod
     """How the server knows who they are."""
     expires_at: Timestamp | None
     """When their token or session ends."""
@@ -81,7 +81,7 @@ class CallerShape(msgspec.Struct, frozen=True):
     """The cluster's zone, in which jobs without a `timezone` run."""
 
 
-class PeerShape(msgspec.Struct, frozen=True):
+class PeerSchema(msgspec.Struct, frozen=True):
     """A server that takes part in the election."""
 
     node: str
@@ -92,24 +92,24 @@ class PeerShape(msgspec.Struct, frozen=True):
 
 
 class ClusterRoutes(ContextResource, tag="cluster"):
-    def _describe(self, member: Member) -> MemberShape:
-        return member_shape(member, self._mirror.drains.get(member.name))
+    def _describe(self, member: Member) -> MemberSchema:
+        return describe_member(member, self._mirror.drains.get(member.name))
 
-    @route("GET /", Need.SIGN_IN)
+    @route("GET /", Permission.SIGN_IN)
     async def root(
         self, request: web.Request
     ) -> Annotated[web.Response, MediaTypes({"application/json": schema_ref("Index")})]:
         """A summary of the node. Browsers, which accept `text/html`, are redirected to the dashboard."""
-        if wants_page(request):
-            return redirect(request)
-        return answer(request, await self.index(request), headers={"Vary": "Accept"})
+        if accepts_html(request):
+            return redirect_to_dashboard(request)
+        return respond(request, await self.index(request), headers={"Vary": "Accept"})
 
-    @route("GET /v1", Need.SIGN_IN)
-    @route("GET /v1/", Need.SIGN_IN, operation_id="indexWithSlash")
-    async def index(self, request: web.Request) -> IndexShape:
+    @route("GET /v1", Permission.SIGN_IN)
+    @route("GET /v1/", Permission.SIGN_IN, operation_id="indexWithSlash")
+    async def index(self, request: web.Request) -> IndexSchema:
         """A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash."""
         settings = self._settings()
-        members = self._context.surroundings(request).members
+        members = self._context.scope(request).members
         tags = next((member.tags for member in members if member.name == settings.node_name), dict[str, str]())
         counts = Counter(member.status for member in members)
         agent = {
@@ -118,7 +118,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             "timezone": default_zone().name,
             "backend": str(settings.backend),
             "backend_status": "200" if self._mirror.healthy else "503",
-            "shadows": "false" if servers_before_shadows(members) else "true",
+            "shadows": "false" if find_outdated_servers(members) else "true",
         }
         # Dkron reports these statistics of serf, its gossip library. The keys that are always 0 exist for its clients.
         serf = {
@@ -130,23 +130,29 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             "encrypted": "true" if settings.encrypt else "false",
             "coordinate_resets": "0",
         }
-        return IndexShape(agent, serf, tags)
+        return IndexSchema(agent, serf, tags)
 
-    @route("GET /v1/whoami", Need.SIGN_IN)
-    async def whoami(self, request: web.Request, job: QueryText) -> CallerShape:
+    @route("GET /v1/whoami", Permission.SIGN_IN)
+    async def whoami(self, request: web.Request, job: QueryText) -> CallerSchema:
         """Who sent the request, and what their roles allow.
 
         job: The name of a job, which may be a deleted or a new one."""
         sender = caller(request)
         visibility = self._context.visibility(request)
         mirror = self._mirror
-        credential = mirror.tokens.get(sender.name) if sender.via is Via.TOKEN else mirror.sessions.get(sender.session)
-        shape = CallerShape(
+        credential = (
+            mirror.tokens.get(sender.name) if sender.via is AuthMethod.TOKEN else mirror.sessions.get(sender.session)
+        )
+        shape = CallerSchema(
             name=sender.name,
-            write=sender.access.allows(Need.EDIT),
-            tokens=sender is not EVERYBODY,
-            roles=[role.document() for role in sender.access.roles],
-            allows=[each for each in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(each, job)],
+            write=sender.access.allows(Permission.EDIT),
+            tokens=sender is not ANONYMOUS_CALLER,
+            roles=[role.to_document() for role in sender.access.roles],
+            allows=[
+                each
+                for each in (JOB_PERMISSIONS if job else JOB_PERMISSIONS + GLOBAL_PERMISSIONS)
+                if visibility.allows(each, job)
+            ],
             groups=sender.groups,
             session=bool(sender.session),
             via=sender.via,
@@ -156,8 +162,8 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         )
         return shape
 
-    @route("GET /v1/leader", Need.SIGN_IN, errors=[503])
-    async def leader(self, request: web.Request) -> MemberShape:
+    @route("GET /v1/leader", Permission.SIGN_IN, errors=[503])
+    async def leader(self, request: web.Request) -> MemberSchema:
         """The leader."""
         name = self._cluster.leader()
         for member in self._cluster.members():
@@ -165,63 +171,65 @@ class ClusterRoutes(ContextResource, tag="cluster"):
                 return self._describe(member)
         raise retry_later("there is currently no leader: try again")
 
-    @route("GET /v1/isleader", Need.SIGN_IN, responses={404: Literal["I am a follower"]})
+    @route("GET /v1/isleader", Permission.SIGN_IN, responses={404: Literal["I am a follower"]})
     async def is_leader(self, request: web.Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
         """Whether this node is the leader.
 
         200: This node is the leader.
         404: This node is a follower."""
-        if self._cluster.leading():
-            return answer(request, "I am a leader")
-        return answer(request, "I am a follower", status=404)
+        if self._cluster.is_leader():
+            return respond(request, "I am a leader")
+        return respond(request, "I am a follower", status=404)
 
-    @route("GET /v1/members", Need.SIGN_IN)
-    async def members(self, request: web.Request) -> CountedList[MemberShape]:
+    @route("GET /v1/members", Permission.SIGN_IN)
+    async def members(self, request: web.Request) -> CountedList[MemberSchema]:
         """All known nodes."""
-        shapes = [self._describe(member) for member in self._context.surroundings(request).members]
-        return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
+        shapes = [self._describe(member) for member in self._context.scope(request).members]
+        return respond(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
-    @route("GET /v1/raft/peers", Need.SIGN_IN)
-    async def peers(self, request: web.Request) -> list[PeerShape]:
+    @route("GET /v1/raft/peers", Permission.SIGN_IN)
+    async def peers(self, request: web.Request) -> list[PeerSchema]:
         """The servers that elect the leader, as seen by this one. Sorted by name."""
-        return [PeerShape(peer.node, peer.address, peer.state) for peer in self._cluster.peers()]
+        return [PeerSchema(peer.node, peer.address, peer.state) for peer in self._cluster.peers()]
 
-    @route("POST /v1/nodes/{node}/drain", Need.ADMIN, errors=[503, 507])
-    async def drain(self, request: web.Request, member: ExistingNode) -> MemberShape:
+    @route("POST /v1/nodes/{node}/drain", Permission.ADMIN, errors=[503, 507])
+    async def drain(self, request: web.Request, member: ExistingNode) -> MemberSchema:
         """Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same
         node."""
-        await self._catalog.controls.drain(member.name, by=by(request))
+        await self._catalog.controls.drain(member.name, by=author_of(request))
         return self._describe(member)
 
-    @route("POST /v1/nodes/{node}/undrain", Need.ADMIN, errors=[503, 507])
-    async def undrain(self, request: web.Request, member: ExistingNode) -> MemberShape:
+    @route("POST /v1/nodes/{node}/undrain", Permission.ADMIN, errors=[503, 507])
+    async def undrain(self, request: web.Request, member: ExistingNode) -> MemberSchema:
         """Stop draining a node."""
-        await self._catalog.controls.undrain(member.name, by=by(request))
+        await self._catalog.controls.undrain(member.name, by=author_of(request))
         return self._describe(member)
 
-    @route("POST /v1/nodes/{node}/leave", Need.ADMIN)
-    async def dismiss(self, request: web.Request, member: ExistingNode) -> MemberShape:
+    @route("POST /v1/nodes/{node}/leave", Permission.ADMIN)
+    async def dismiss(self, request: web.Request, member: ExistingNode) -> MemberSchema:
         """Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
 
         200: The node has agreed to leave.
         409: The node is not running, or does not answer."""
         own = member.name == self._settings().node_name
-        if not (own or (member.alive and "rpc_addr" in member.tags)):
-            raise Problem(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
+        if not (own or (member.is_alive and "rpc_addr" in member.tags)):
+            raise HttpError(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
         try:
             await (self._cluster.leave() if own else self._cluster.dismiss(member))
         except ConnectionError as error:
-            raise Problem(409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM") from error
-        self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
+            raise HttpError(
+                409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM"
+            ) from error
+        self._auditor.record(author_of(request), AuditAction.LEFT, ObjectKind.NODE, member.name)
         return self._describe(member)
 
-    @route("POST /v1/leave", Need.ADMIN)
-    async def leave(self, request: web.Request) -> list[MemberShape]:
+    @route("POST /v1/leave", Permission.ADMIN)
+    async def leave(self, request: web.Request) -> list[MemberSchema]:
         """Make this node leave the cluster and stop.
 
         200: The node is leaving. These members remain."""
         name = self._settings().node_name
-        self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
+        self._auditor.record(author_of(request), AuditAction.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
         return [self._describe(member) for member in self._cluster.members() if member.name != name]
 
@@ -232,7 +240,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
 # `write`.
 
 
-class KeyReportShape(msgspec.Struct, frozen=True):
+class KeyReportSchema(msgspec.Struct, frozen=True):
     """The result of an operation on the keys of all nodes."""
 
     complete: bool
@@ -253,7 +261,7 @@ class KeyReportShape(msgspec.Struct, frozen=True):
 
 
 async def _read_key(request: web.Request) -> bytes:
-    text = (await json_object(request)).get("key")
+    text = (await read_json_object(request)).get("key")
     if not (isinstance(text, str) and (key := parse_field("key", parse_key, text))):
         raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
     return key
@@ -265,58 +273,58 @@ _NO_KEYRING: Final = {409: Annotated[ProblemResponse, Doc("Gossip is not encrypt
 
 
 class KeyringRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/keyring", Need.ADMIN, responses=_NO_KEYRING)
-    async def list_keys(self, request: web.Request) -> KeyReportShape:
+    @route("GET /v1/keyring", Permission.ADMIN, responses=_NO_KEYRING)
+    async def list_keys(self, request: web.Request) -> KeyReportSchema:
         """The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`."""
         keyring = self._require_keyring()
-        self._audit(request, Action.READ)
+        self._audit(request, AuditAction.READ)
         return self._describe(await keyring.list_keys())
 
-    @route("POST /v1/keyring/install", Need.ADMIN, responses=_NO_KEYRING)
-    async def install_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+    @route("POST /v1/keyring/install", Permission.ADMIN, responses=_NO_KEYRING)
+    async def install_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
         """Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the
         request."""
         return self._describe(
-            await self._apply(request, self._require_keyring().install_key, await read_key(), Action.CREATED)
+            await self._apply(request, self._require_keyring().install_key, await read_key(), AuditAction.CREATED)
         )
 
-    @route("POST /v1/keyring/use", Need.ADMIN, responses=_NO_KEYRING)
-    async def use_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+    @route("POST /v1/keyring/use", Permission.ADMIN, responses=_NO_KEYRING)
+    async def use_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
         """Make all nodes encrypt with an installed key. Unless `complete` is true, repeat the request."""
         return self._describe(
-            await self._apply(request, self._require_keyring().use_key, await read_key(), Action.USED)
+            await self._apply(request, self._require_keyring().use_key, await read_key(), AuditAction.USED)
         )
 
-    @route("POST /v1/keyring/remove", Need.ADMIN, responses=_NO_KEYRING)
-    async def remove_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+    @route("POST /v1/keyring/remove", Permission.ADMIN, responses=_NO_KEYRING)
+    async def remove_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
         """Remove a key from all nodes. It must not be in use. Unless `complete` is true, repeat the request."""
         keyring = self._require_keyring()
         # The store may still have secrets that only this key decrypts.
-        await self._catalog.seal_again()
-        report = await self._apply(request, keyring.remove_key, await read_key(), Action.DELETED)
-        return self._describe(report, await self._cluster.await_lockout())
+        await self._catalog.reencrypt()
+        report = await self._apply(request, keyring.remove_key, await read_key(), AuditAction.DELETED)
+        return self._describe(report, await self._cluster.wait_for_key_removal())
 
-    def _require_keyring(self) -> Keyring:
+    def _require_keyring(self) -> ClusterKeyring:
         keyring = self._cluster.keyring()
         if keyring is None:
-            raise Problem(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
+            raise HttpError(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
         return keyring
 
     async def _apply(
-        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], key: bytes, action: Action
+        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], key: bytes, action: AuditAction
     ) -> KeyReport:
         self._audit(request, action)
         return await change(key)
 
-    def _audit(self, request: web.Request, action: Action) -> None:
-        self._auditor.note(by(request), action, ObjectKind.KEYRING)
+    def _audit(self, request: web.Request, action: AuditAction) -> None:
+        self._auditor.record(author_of(request), action, ObjectKind.KEYRING)
 
-    def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportShape:
+    def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportSchema:
         # Gossip may have forgotten a server that is down, but the store still expects it back.
         membership, _ = self._cluster.store_members()
-        down = {*membership.voters} - {member.name for member in self._cluster.members() if member.alive}
+        down = {*membership.voters} - {member.name for member in self._cluster.members() if member.is_alive}
         unreached = sorted({*report.unreached, *down})
-        return KeyReportShape(
+        return KeyReportSchema(
             report.complete,
             report.members,
             report.answered,
@@ -331,60 +339,60 @@ class KeyringRoutes(ContextResource, tag="cluster"):
 # ---- /v1/settings: settings that apply to the whole cluster.
 
 
-class FormerZoneShape(msgspec.Struct, frozen=True):
+class FormerZoneSchema(msgspec.Struct, frozen=True):
     """A time zone that the cluster had."""
 
     timezone: str
     until: Timestamp
 
 
-class ClusterSettingsShape(msgspec.Struct, frozen=True):
+class ClusterSettingsSchema(msgspec.Struct, frozen=True):
     """Settings of the whole cluster."""
 
     env: dict[str, str]
     """Variables in the environment of every run."""
     timezone: str
     """The time zone of jobs, calendars and quiet times that name none."""
-    former_timezones: list[FormerZoneShape]
+    former_timezones: list[FormerZoneSchema]
     """Oldest first. They still apply to the past."""
     updated_at: Timestamp | None
     updated_by: str
 
 
 class SettingsRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/settings", Need.VIEW_ALL)
-    async def settings(self, request: web.Request) -> ClusterSettingsShape:
+    @route("GET /v1/settings", Permission.VIEW_ALL)
+    async def settings(self, request: web.Request) -> ClusterSettingsSchema:
         """The settings of the whole cluster."""
         return self._describe()
 
-    @route("PUT /v1/settings", Need.ADMIN, errors=[503, 507])
+    @route("PUT /v1/settings", Permission.ADMIN, errors=[503, 507])
     async def put_settings(
-        self, request: web.Request, body: Annotated[JsonObject, InBody(WrittenSettings)]
-    ) -> ClusterSettingsShape:
+        self, request: web.Request, body: Annotated[JsonObject, InBody(ClusterSettingsSpec)]
+    ) -> ClusterSettingsSchema:
         """Replace the settings of the whole cluster. They apply to all executions that start from now on.
 
         env: The environment of every run. Variables of the job or the trigger override it.
         timezone: The IANA name of the time zone of jobs that name none, from the next second on. Without it, the zone
             stays. With it, `env` stays if it is left out.
         200: The settings, as changed."""
-        check_names(body, ("env", "timezone"))
-        written = validated(WrittenSettings, body)
+        reject_synonyms(body, ("env", "timezone"))
+        written = parse_document(ClusterSettingsSpec, body)
         env = written.env
-        if named := [name for name, text in env.items() if secrets_in(text)]:
+        if named := [name for name, text in env.items() if find_secret_names(text)]:
             raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
         if written.timezone:
-            parse_field("timezone", zone, written.timezone)
-            await self._catalog.zones.choose(written.timezone, by=by(request))
+            parse_field("timezone", get_zone, written.timezone)
+            await self._catalog.zones.choose(written.timezone, by=author_of(request))
         if not written.timezone or ("env" in body and env != self._describe().env):
-            await self._catalog.controls.put_settings(env, by=by(request))
+            await self._catalog.controls.put_settings(env, by=author_of(request))
         return self._describe()
 
-    def _describe(self) -> ClusterSettingsShape:
+    def _describe(self) -> ClusterSettingsSchema:
         stored, record = self._mirror.settings, self._mirror.zone
         settings = ClusterSettings() if stored is None else stored.value
         periods = () if record is None else record.periods
-        former = [FormerZoneShape(old.name, rfc3339(new.since)) for old, new in pairwise(periods)]
+        former = [FormerZoneSchema(old.name, format_rfc3339(new.since)) for old, new in pairwise(periods)]
         since, author = settings.since, settings.by
         if record is not None and periods[-1].since > since:
             since, author = periods[-1].since, record.by
-        return ClusterSettingsShape(settings.env, default_zone().name, former, time_or_null(since), author)
+        return ClusterSettingsSchema(settings.env, default_zone().name, former, time_or_null(since), author)

@@ -7,20 +7,20 @@ from typing import Literal
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.context import Services
 from dkronpy.api.base.parameters import PathText
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import ReplicationError, Seat
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.cluster.replication.data_directory import EtcdMember, ReplicationError
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import MemberStatus
 
 
-class StoreMemberShape(msgspec.Struct, frozen=True):
+class StoreMemberSchema(msgspec.Struct, frozen=True):
     """A server that keeps the store in its etcd. Fields that only a running server can report are otherwise null."""
 
     node: str
@@ -40,11 +40,11 @@ class StoreMemberShape(msgspec.Struct, frozen=True):
     """Its data has the leader's decisions about all fires up to this time."""
 
 
-class ClusterStoreShape(msgspec.Struct, frozen=True):
+class ClusterStoreSchema(msgspec.Struct, frozen=True):
     """The cluster's store, as this server sees it."""
 
     backend: str
-    members: list[StoreMemberShape]
+    members: list[StoreMemberSchema]
     """Empty for an outside store, and for a single server, which uses SQLite."""
     tolerates: int | None
     """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
@@ -54,42 +54,42 @@ class ClusterStoreShape(msgspec.Struct, frozen=True):
 
 
 class ServerRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/store", Need.VIEW_ALL)
-    async def store(self, request: web.Request) -> ClusterStoreShape:
+    @route("GET /v1/store", Permission.VIEW_ALL)
+    async def store(self, request: web.Request) -> ClusterStoreSchema:
         """The kind of store, and the servers that keep an embedded one, as this server sees them."""
-        return store_shape(self._services)
+        return describe_store(self._services)
 
-    @route("DELETE /v1/nodes/{node}", Need.ADMIN, errors=[409, 503])
+    @route("DELETE /v1/nodes/{node}", Permission.ADMIN, errors=[409, 503])
     async def remove_node(self, request: web.Request, name: PathText) -> None:
         """Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
 
         node: The node's name."""
         member = next((member for member in self._cluster.members() if member.name == name), None)
         if member is not None and member.status is MemberStatus.ALIVE:
-            raise Problem(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
+            raise HttpError(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
         if member is None and name not in [each.name for each in self._cluster.store_members()[0].seats]:
-            raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
+            raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
         try:
             await self._cluster.remove(name)
         except ReplicationError as error:
-            raise Problem(409, str(error)) from error
-        self._auditor.note(by(request), Action.DELETED, ObjectKind.NODE, name)
+            raise HttpError(409, str(error)) from error
+        self._auditor.record(author_of(request), AuditAction.DELETED, ObjectKind.NODE, name)
 
 
-def store_shape(services: Services) -> ClusterStoreShape:
+def describe_store(services: Services) -> ClusterStoreSchema:
     """Return the store as this server sees it."""
     membership, view = services.cluster.store_members()
     backend = str(services.settings().backend)
     if view is None:
-        return ClusterStoreShape(backend, [], None, 0)
+        return ClusterStoreSchema(backend, [], None, 0)
     shapes = [
         _describe_member(store_member, view)
         for store_member in sorted(membership.seats, key=lambda store_member: store_member.name)
     ]
-    return ClusterStoreShape(backend, shapes, view.tolerates, membership.generation)
+    return ClusterStoreSchema(backend, shapes, view.failure_tolerance, membership.generation)
 
 
-def _describe_member(store_member: Seat, view: ClusterView) -> StoreMemberShape:
+def _describe_member(store_member: EtcdMember, view: ClusterView) -> StoreMemberSchema:
     server = next((member for member in view.members if member.name == store_member.name), None)
     etcd = None if server is None else server.etcd
     progress = None if server is None else server.progress
@@ -97,14 +97,14 @@ def _describe_member(store_member: Seat, view: ClusterView) -> StoreMemberShape:
         state = "leader" if etcd.leads else "follower"
     else:
         state = "unavailable" if store_member.voter else "joining"
-    return StoreMemberShape(
+    return StoreMemberSchema(
         store_member.name,
         state,
         store_member.url,
         None if etcd is None else etcd.version,
         None if etcd is None else etcd.size,
         None if server is None else time_or_null(server.snapshot),
-        view.trouble_of(store_member.name),
+        view.describe_problem(store_member.name),
         None if progress is None else progress.revision,
         None if progress is None else time_or_null(progress.decided),
     )

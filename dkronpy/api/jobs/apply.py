@@ -14,48 +14,55 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, by, caller, forbidden
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility, author_of, caller, forbidden
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode, read_body
-from dkronpy.api.base.responses import FieldError, encode, problem
+from dkronpy.api.base.responses import FieldErrorSchema, encode, to_problem
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import JOB_FIELDS
+from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.jobs.placement import refusal_warnings
-from dkronpy.api.jobs.schedules import FireShape, next_fires
-from dkronpy.api.jobs.secrets import check_covered
-from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.jobs.schedules import FireSchema, next_fires
+from dkronpy.api.jobs.secrets import check_secret_access
+from dkronpy.api.jobs.validation import (
+    MAX_BULK_BYTES,
+    MAX_ERRORS,
+    find_warnings,
+    name_in,
+    order_in_batches,
+    validate_job,
+)
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.core.model.job import TIMING, Job
+from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.requests import ApplyRequest
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.planner.timing.calendars import prepared
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.planner.timing.calendars import prepare_calendar
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import with_offsets
-from dkronpy.core.values.document import differences
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.storage.catalog.chains import definition
+from dkronpy.core.schedule.zones import add_time_offsets
+from dkronpy.core.values.document import diff_documents
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.writing import EditConflict, JobError, Owned
+from dkronpy.storage.catalog.writing import EditConflictError, JobError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
 
 _JOBS_PER_TURN: Final = 25
 """How many jobs are checked before other tasks get a turn. That takes some milliseconds."""
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
-_JOB_DEFAULTS: Final = Job(name="").document()
-_timing_fields: Final = attrgetter(*TIMING)
+_JOB_DEFAULTS: Final = Job(name="").to_document()
+_timing_fields: Final = attrgetter(*TIMING_FIELDS)
 _Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
 
 
-class FieldChangeShape(msgspec.Struct, frozen=True):
+class FieldChangeSchema(msgspec.Struct, frozen=True):
     """A field that differs."""
 
     field: str
@@ -66,7 +73,7 @@ class FieldChangeShape(msgspec.Struct, frozen=True):
     """Any JSON value, or null."""
 
 
-class AppliedShape(msgspec.Struct, frozen=True):
+class AppliedSchema(msgspec.Struct, frozen=True):
     """What `apply` did with a job, or would do."""
 
     kind: Literal["job"]
@@ -74,13 +81,13 @@ class AppliedShape(msgspec.Struct, frozen=True):
     action: _Action
     """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
     it comes from a directory. `failed`: the store is unavailable, so try again."""
-    changes: list[FieldChangeShape]
+    changes: list[FieldChangeSchema]
     """The fields that differ, or those of a new job that are not the default."""
-    fires: dict[str, list[FireShape]] | UnsetType
+    fires: dict[str, list[FireSchema]] | UnsetType
     """The next fires of the `old` and the `new` schedule, if a dry run finds that it would change."""
     problem: str | UnsetType
     """Why the job was not written."""
-    warnings: list[FieldError] | UnsetType
+    warnings: list[FieldErrorSchema] | UnsetType
     """Likely mistakes in the job, each with the fix."""
 
 
@@ -90,7 +97,7 @@ class _JobPlan:
 
     job: Job
     stored: Versioned[Job] | None
-    warnings: list[FieldError]
+    warnings: list[FieldErrorSchema]
     action: _Action
     problem: str = ""
     forbidden: bool = False
@@ -99,7 +106,7 @@ class _JobPlan:
 
 async def read_bulk_json(request: web.Request) -> Any:
     """Return the decoded body of a request that may have many jobs."""
-    return decode(await read_body(request, MAX_BODY))
+    return decode(await read_body(request, MAX_BULK_BYTES))
 
 
 BULK_SCHEMAS: Final[dict[str, JsonObject]] = {
@@ -112,7 +119,7 @@ _ApplyStream = Annotated[web.StreamResponse, MediaTypes({"application/json": arr
 
 
 class ApplyRoutes(ContextResource, tag="jobs"):
-    @route("POST /v1/apply", Need.VIEW)
+    @route("POST /v1/apply", Permission.VIEW)
     async def apply(self, request: web.Request, body: _ApplyBody, preview: QueryFlag) -> _ApplyStream:
         """Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
 
@@ -127,24 +134,24 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         channels: With `dry_run`, names of channels that you will create before the jobs.
         secrets: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
         200: What happened to each job. The server sends it while it writes the jobs."""
-        if not (body.dry_run or caller(request).access.allows(Need.EDIT)):
-            raise forbidden(Need.EDIT)
-        permission = Need.VIEW if body.dry_run else Need.EDIT
+        if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
+            raise forbidden(Permission.EDIT)
+        permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
-            check_covered(request, name, permission)
+            check_secret_access(request, name, permission)
         secrets = self._context.usable_secrets(request, permission).union(body.secrets)
         visibility = self._context.visibility(request)
         calendars = self._context.calendars.keys() | body.calendars.keys()
-        channels = self._context.surroundings_of(visibility).possible_channels(
-            {*self._context.channels, *body.channels}
-        )
-        checked, parts = await checked_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
-        plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _JOBS_PER_TURN)}
+        channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
+        checked, parts = await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
+        plans = {
+            name: self._plan(*each, visibility) async for name, each in cooperatively(checked.items(), _JOBS_PER_TURN)
+        }
         # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
         if not (body.dry_run and preview):
             for name in (name for name, plan in plans.items() if plan.forbidden):
-                self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
-        exclusions = await with_calendars(self._context, body.calendars) if body.dry_run else None
+                self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
+        exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
         # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
@@ -152,7 +159,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         for names in parts:
             part = [plans[name] for name in names]
             if exclusions is None:
-                failure = await self._write(part, by(request), failure)
+                failure = await self._write(part, author_of(request), failure)
             rows = [encode(self._describe(plan, exclusions)) for plan in part]
             await response.write(separator + b",".join(rows))
             separator = b","
@@ -161,13 +168,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         return response
 
     def _plan(
-        self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], visibility: Visibility
+        self, job: Job, current: Versioned[Job] | None, warnings: list[FieldErrorSchema], visibility: Visibility
     ) -> _JobPlan:
         """Return what to do with a job. `current` is the stored job, if the caller may see it. In the dry run of a
         caller who may only read, the limits of roles are not checked."""
         action, reason = _choose_action(job, current)
-        if action != "unchanged" and visibility.access.allows(Need.EDIT):
-            errors = self._context.surroundings_of(visibility).refusals(definition(self._mirror, job.name), job)
+        if action != "unchanged" and visibility.access.allows(Permission.EDIT):
+            errors = self._context.scope_of(visibility).refusals(get_job_definition(self._mirror, job.name), job)
             if errors:
                 return _JobPlan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
         return _JobPlan(job, current, warnings, action, reason)
@@ -186,23 +193,23 @@ class ApplyRoutes(ContextResource, tag="jobs"):
     async def _put(self, plan: _JobPlan, author: str) -> None:
         try:
             await self._catalog.jobs.put(plan.job, by=author, expect=0 if plan.stored is None else plan.stored.revision)
-        except EditConflict:
+        except EditConflictError:
             plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
         except (JobError, StoreError) as error:
-            refusal = problem(error)
+            refusal = to_problem(error)
             plan.action = "failed" if refusal.status == 503 else "refused"
             plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
 
-    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedShape:
+    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedSchema:
         """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
         changes."""
         name, old = plan.job.name, None if plan.stored is None else plan.stored.value
-        changes: list[FieldChangeShape] = []
+        changes: list[FieldChangeSchema] = []
         if plan.action != "unchanged":
-            before = None if old is None else old.document()
-            different = differences(before, plan.job.document(old), {**_JOB_DEFAULTS, "name": name})
-            changes = [FieldChangeShape(**change) for change in different]
-        fires: dict[str, list[FireShape]] | UnsetType = UNSET
+            before = None if old is None else old.to_document()
+            different = diff_documents(before, plan.job.to_document(old), {**_JOB_DEFAULTS, "name": name})
+            changes = [FieldChangeSchema(**change) for change in different]
+        fires: dict[str, list[FireSchema]] | UnsetType = UNSET
         if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
             versions = (("old", old, self._context.exclusions), ("new", plan.job, exclusions))
             fires = {
@@ -210,7 +217,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 for key, job, known in versions
                 if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
             }
-        return AppliedShape("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
+        return AppliedSchema("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
 
 
 class RequestedJob(NamedTuple):
@@ -218,11 +225,11 @@ class RequestedJob(NamedTuple):
 
     job: Job
     stored: Versioned[Job] | None
-    warnings: list[FieldError]
+    warnings: list[FieldErrorSchema]
 
 
-async def checked_jobs(
-    context: Context,
+async def validate_jobs(
+    context: ApiContext,
     visibility: Visibility,
     documents: Sequence[object],
     calendars: Set[str],
@@ -232,12 +239,12 @@ async def checked_jobs(
     """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now, members = context.services.now(), context.services.cluster.members
-    check = partial(checked_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
+    check = partial(validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
     node_warnings = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}
     indexes: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
-    async for index, data in unhurried(enumerate(documents), _JOBS_PER_TURN):
+    async for index, data in cooperatively(enumerate(documents), _JOBS_PER_TURN):
         name = name_in(data) or ""
         if name and name in indexes:
             errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
@@ -246,14 +253,16 @@ async def checked_jobs(
         stored = visibility.jobs.get(name)
         try:
             job, warnings = _check_job(data, stored, check)
-            checked[name] = RequestedJob(job, stored, [*warnings, *(FieldError(*each) for each in node_warnings(job))])
+            checked[name] = RequestedJob(
+                job, stored, [*warnings, *(FieldErrorSchema(*each) for each in node_warnings(job))]
+            )
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= MAX_ERRORS:
             raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
     jobs = {name: each.job for name, each in checked.items()}
     try:
-        parts = batches(
+        parts = order_in_batches(
             jobs, context.services.mirror, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent
         )
     except SpecError as error:
@@ -263,13 +272,15 @@ async def checked_jobs(
     return checked, parts
 
 
-async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Exclusions:
+async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) -> Exclusions:
     """Return the excluded times as they would be after a request's `calendars` are written. Raises SpecError."""
     records = dict(context.exclusions.records)
     for name, data in calendars.items():
         try:
-            calendar = validated(Calendar, with_offsets(data))
-            calendar = await asyncio.to_thread(prepared, calendar, context.services.now())  # large ones take a while
+            calendar = parse_document(Calendar, add_time_offsets(data))
+            calendar = await asyncio.to_thread(
+                prepare_calendar, calendar, context.services.now()
+            )  # large ones take a while
         except ScheduleError as error:
             raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
         except SpecError as error:
@@ -279,13 +290,15 @@ async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Excl
     return Exclusions(records)
 
 
-def _check_job(data: object, stored: Versioned[Job] | None, check: Callable[..., Job]) -> tuple[Job, list[FieldError]]:
+def _check_job(
+    data: object, stored: Versioned[Job] | None, check: Callable[..., Job]
+) -> tuple[Job, list[FieldErrorSchema]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.
 
     An unknown option that the stored job has, too, is only a warning: earlier versions ignored it."""
     old = None if stored is None else stored.value
-    unknown = unknown_fields(Job, data, JOB_FIELDS)
+    unknown = find_unknown_fields(Job, data, JOB_FIELDS)
     tolerated = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
     errors = [found for found in unknown if found not in tolerated]
     fields = {field for field, _ in errors}
@@ -295,7 +308,7 @@ def _check_job(data: object, stored: Versioned[Job] | None, check: Callable[...,
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:
         raise SpecError(errors)
-    return job, [FieldError(field, message) for field, message in (*tolerated, *warnings_of(job))]
+    return job, [FieldErrorSchema(field, message) for field, message in (*tolerated, *find_warnings(job))]
 
 
 def _has_option(job: Job, path: str) -> bool:
@@ -313,9 +326,9 @@ def _choose_action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, st
         return "created", ""
     old = stored.value
     tolerated = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
-    if tolerated == old or job.document(old) == old.document():
+    if tolerated == old or job.to_document(old) == old.to_document():
         return "unchanged", ""
-    return ("refused", str(Owned.job(old))) if old.source else ("changed", "")
+    return ("refused", str(OwnedByDirectoryError.job(old))) if old.source else ("changed", "")
 
 
 def _timing(job: Job) -> tuple[object, ...]:

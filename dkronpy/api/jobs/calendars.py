@@ -10,20 +10,20 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.parameters import Deferred, InBody, RecordName
-from dkronpy.api.base.responses import FieldError, JsonResponse, Problem, answer
+from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp
+from dkronpy.api.base.schemas import Timestamp
 from dkronpy.api.jobs.schedules import FireCount
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar, calendar_document
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.planner.timing.calendars import coverage, excluded_times, prepared
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.planner.timing.calendars import list_excluded_periods, prepare_calendar, summarize_events
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import with_offsets
-from dkronpy.core.values.fields import SpecError, check_name, validated
+from dkronpy.core.schedule.zones import add_time_offsets
+from dkronpy.core.values.fields import SpecError, check_name, parse_document
 from dkronpy.core.values.units import TimeNs
 
 _READ_ONLY_FIELDS: Final = frozenset(("name", "holiday_days", "events", "warnings"))
@@ -33,7 +33,7 @@ ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
 _CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
 
 
-class ExcludedTimeShape(msgspec.Struct, frozen=True):
+class ExcludedTimeSchema(msgspec.Struct, frozen=True):
     """A time when a calendar excludes fires."""
 
     start: Timestamp
@@ -42,64 +42,68 @@ class ExcludedTimeShape(msgspec.Struct, frozen=True):
     """The names of its holidays and events."""
 
 
-class ExcludedTimesShape(msgspec.Struct, frozen=True):
+class ExcludedTimesSchema(msgspec.Struct, frozen=True):
     """The times of the coming year that a calendar excludes."""
 
     timezone: str
     """The calendar's time zone. Without one, this is the server's, but the days apply in each job's own zone."""
-    times: list[ExcludedTimeShape]
+    times: list[ExcludedTimeSchema]
 
 
-class CalendarEventsShape(msgspec.Struct, frozen=True):
+class CalendarEventsSchema(msgspec.Struct, frozen=True):
     """The events of an iCalendar file."""
 
     count: int
     """How many events exclude any time."""
-    next: list[ExcludedTimeShape]
+    next: list[ExcludedTimeSchema]
     """The events that begin next."""
 
 
-class CalendarReviewShape(msgspec.Struct, frozen=True):
+class CalendarReviewSchema(msgspec.Struct, frozen=True):
     """What the answer to a write adds to a calendar."""
 
-    events: CalendarEventsShape | UnsetType
+    events: CalendarEventsSchema | UnsetType
     """What its iCalendar file excludes, if it has one."""
-    warnings: list[FieldError] | UnsetType
+    warnings: list[FieldErrorSchema] | UnsetType
     """Why the calendar may exclude less than you expect."""
 
 
 class CalendarRoutes(ContextResource, tag="schedules"):
-    @route("GET /v1/calendars", Need.SIGN_IN)
+    @route("GET /v1/calendars", Permission.SIGN_IN)
     async def calendars(self, request: web.Request) -> list[CalendarDocument]:
         """The calendars, by name."""
         return [calendar_document(*item) for item in self._context.calendars.items()]
 
-    @route("GET /v1/calendars/{calendar}", Need.SIGN_IN)
+    @route("GET /v1/calendars/{calendar}", Permission.SIGN_IN)
     async def calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
         """A calendar."""
         return calendar_document(name, self._require_calendar(name))
 
-    @route("GET /v1/calendars/{calendar}/times", Need.SIGN_IN)
+    @route("GET /v1/calendars/{calendar}/times", Permission.SIGN_IN)
     async def calendar_times(
         self, request: web.Request, name: RecordName, count: Deferred[FireCount]
-    ) -> ExcludedTimesShape:
+    ) -> ExcludedTimesSchema:
         """The times of the coming year that a calendar excludes. Adjacent times are joined."""
         calendar = self._require_calendar(name)
         return await self._list_times(count(), lambda _: calendar)
 
-    @route("POST /v1/calendar/preview", Need.SIGN_IN)
-    async def preview_calendar(self, request: web.Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesShape:
+    @route("POST /v1/calendar/preview", Permission.SIGN_IN)
+    async def preview_calendar(
+        self, request: web.Request, data: _CalendarBody, count: FireCount
+    ) -> ExcludedTimesSchema:
         """The times of the coming year that any calendar excludes, without creating it."""
-        return await self._list_times(count, lambda now: _prepare(validated(Calendar, with_offsets(data)), now))
+        return await self._list_times(
+            count, lambda now: _prepare(parse_document(Calendar, add_time_offsets(data)), now)
+        )
 
-    async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesShape:
+    async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesSchema:
         now = self._now()
         # Large iCalendar files and public holidays take a while to read.
-        timezone, times = await asyncio.to_thread(lambda: excluded_times(read(now), now, count))
-        shapes = [ExcludedTimeShape(time.start, time.end, time.summary) for time in times]
-        return ExcludedTimesShape(timezone, shapes)
+        timezone, times = await asyncio.to_thread(lambda: list_excluded_periods(read(now), now, count))
+        shapes = [ExcludedTimeSchema(time.start, time.end, time.summary) for time in times]
+        return ExcludedTimesSchema(timezone, shapes)
 
-    @route("PUT /v1/calendars/{calendar}", Need.EDIT_ALL, errors=[503, 507])
+    @route("PUT /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[503, 507])
     async def put_calendar(
         self, request: web.Request, name: RecordName, data: _CalendarBody
     ) -> JsonResponse[ChangedCalendarDocument]:
@@ -109,28 +113,28 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         201: The new calendar."""
         # Large iCalendar files and public holidays take a while to read.
         calendar, events, warnings = await asyncio.to_thread(self._validate_calendar, name, data)
-        unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _READ_ONLY_FIELDS)]
-        review = CalendarReviewShape(events, unknown + warnings or UNSET)
+        unknown = [FieldErrorSchema(*each) for each in find_unknown_fields(Calendar, data, _READ_ONLY_FIELDS)]
+        review = CalendarReviewSchema(events, unknown + warnings or UNSET)
         status = 200 if name in self._context.calendars else 201
-        await self._catalog.calendars.put(name, calendar, by=by(request))
-        return answer(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
+        await self._catalog.calendars.put(name, calendar, by=author_of(request))
+        return respond(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
-    @route("DELETE /v1/calendars/{calendar}", Need.EDIT_ALL, errors=[409, 503, 507])
+    @route("DELETE /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[409, 503, 507])
     async def delete_calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
         """Delete a calendar that no job names. Returns the calendar as it was."""
         calendar = self._require_calendar(name)
-        await self._catalog.calendars.put(name, None, by=by(request))
+        await self._catalog.calendars.put(name, None, by=author_of(request))
         return calendar_document(name, calendar)
 
     def _require_calendar(self, name: str) -> Calendar:
         calendar = self._context.calendars.get(name)
         if calendar is None:
-            raise Problem(404, f"there is no calendar {name[:80]!r}")
+            raise HttpError(404, f"there is no calendar {name[:80]!r}")
         return calendar
 
     def _validate_calendar(
         self, name: str, data: dict[str, Any]
-    ) -> tuple[Calendar, CalendarEventsShape | UnsetType, list[FieldError]]:
+    ) -> tuple[Calendar, CalendarEventsSchema | UnsetType, list[FieldErrorSchema]]:
         """Return a calendar as it is stored, the events of its iCalendar file, and warnings about them. Raises
         SpecError with every problem."""
         errors: list[tuple[str, str]] = []
@@ -140,16 +144,16 @@ class CalendarRoutes(ContextResource, tag="schedules"):
             errors.append(("name", str(error)))
         now = self._now()
         try:
-            calendar = _prepare(validated(Calendar, with_offsets(data)), now)
+            calendar = _prepare(parse_document(Calendar, add_time_offsets(data)), now)
         except SpecError as error:
             raise SpecError(errors + error.errors) from None
         if errors:
             raise SpecError(errors)
         if not calendar.icalendar:
             return calendar, UNSET, []
-        events, warnings = coverage(calendar, now)
-        listed = [FieldError("icalendar", message) for message in warnings]
-        return calendar, msgspec.convert(events, CalendarEventsShape), listed
+        events, warnings = summarize_events(calendar, now)
+        listed = [FieldErrorSchema("icalendar", message) for message in warnings]
+        return calendar, msgspec.convert(events, CalendarEventsSchema), listed
 
 
 def _prepare(calendar: Calendar, now: TimeNs) -> Calendar:
@@ -157,7 +161,7 @@ def _prepare(calendar: Calendar, now: TimeNs) -> Calendar:
     errors: list[tuple[str, str]] = []
     while True:
         try:
-            ready = prepared(calendar, now)
+            ready = prepare_calendar(calendar, now)
         except ScheduleError as error:
             errors.append((error.field, str(error)))
             field = error.field.partition(".")[0]

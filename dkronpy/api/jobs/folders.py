@@ -11,26 +11,27 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, array_of, enum_of
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.query import InQuery, QueryEntries, QueryText, SwitchBoolean, choice, get_repeated
 from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.job import Job, JobStatus
-from dkronpy.storage.catalog.chains import blockers
-from dkronpy.storage.catalog.job_names import open_runs, state_of
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.storage.catalog.chains import find_blocking_ancestors
+from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
 from dkronpy.storage.catalog.mirror import Versioned
 
 # ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.
 
 _METADATA_PATTERN: Final = re.compile(r"metadata\[(.+)\]", re.DOTALL)
 _SEPARATOR_PATTERN: Final = re.compile(r"[-_]")
-Folders = Callable[[Job], Iterable[str]]
+FolderFunction = Callable[[Job], Iterable[str]]
 """Returns the names of a job's folders; none if the job is in no folder."""
 
-_GROUPINGS: Final[Mapping[str, Folders]] = {
+_GROUPINGS: Final[Mapping[str, FolderFunction]] = {
     "owner": lambda job: (job.owner,) if job.owner else (),
     "tag": lambda job: tuple(f"{key}={value}" for key, value in job.tags.items()),
     "group": lambda job: job.concurrency_groups,
@@ -39,7 +40,7 @@ _GROUPINGS: Final[Mapping[str, Folders]] = {
 }
 
 
-def folders_by(by: str, names: Iterable[str]) -> Folders:
+def folders_by(by: str, names: Iterable[str]) -> FolderFunction:
     """Return the function that gives a job's folders. `names` has the names of all jobs. Raises HttpError 400."""
     if by == "name":
         shared = {prefix for prefix, count in Counter(map(_prefix, names)).items() if count > 1 and prefix}
@@ -93,13 +94,13 @@ class JobFilters(msgspec.Struct):
     tags: QueryEntries
     metadata: QueryEntries
 
-    def select(self, request: web.Request, context: Context) -> list[Versioned[Job]]:
+    def select(self, request: web.Request, context: ApiContext) -> list[Versioned[Job]]:
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
         jobs = context.jobs(request)
         for test in (*self._definition_tests(), *self._state_tests(context)):
             jobs = [stored for stored in jobs if test(stored.value)]
         for word in self.search.lower().split():
-            jobs = [stored for stored in jobs if word in context.job_json.text(stored.value)]
+            jobs = [stored for stored in jobs if word in context.job_json.search_text(stored.value)]
         return jobs
 
     def _definition_tests(self) -> Iterator[_Test]:
@@ -120,7 +121,7 @@ class JobFilters(msgspec.Struct):
         if self.shadow is not None:
             yield lambda job: job.shadow is self.shadow
 
-    def _state_tests(self, context: Context) -> Iterator[_Test]:
+    def _state_tests(self, context: ApiContext) -> Iterator[_Test]:
         mirror = context.services.mirror
         if self.status:
             yield lambda job: state_of(mirror, job.name).status is _STATUSES[self.status]
@@ -129,12 +130,18 @@ class JobFilters(msgspec.Struct):
         if self.outage is not None:
             yield lambda job: (job.name in mirror.outages) is self.outage
         if self.flapping is not None:
-            yield lambda job: state_of(mirror, job.name).flaps is self.flapping
+            yield lambda job: state_of(mirror, job.name).is_flapping is self.flapping
         if self.running is not None:
-            running = {name for name in mirror.executions if not all(run.waits for run in open_runs(mirror, name))}
+            running = {
+                name
+                for name in mirror.executions
+                if not all(run.is_waiting for run in unfinished_executions(mirror, name))
+            }
             yield lambda job: (job.name in running) is self.running
         if self.waiting is not None:
-            waiting = {name for name in mirror.executions if any(run.waits for run in open_runs(mirror, name))}
+            waiting = {
+                name for name in mirror.executions if any(run.is_waiting for run in unfinished_executions(mirror, name))
+            }
             yield lambda job: (job.name in waiting) is self.waiting
 
 
@@ -143,7 +150,7 @@ class JobFilters(msgspec.Struct):
 _Groupings = Annotated[Sequence[str], InQuery(array_of(STRING, minItems=1), get=get_repeated)]
 
 
-class FolderShape(msgspec.Struct, frozen=True, gc=False):
+class FolderSchema(msgspec.Struct, frozen=True, gc=False):
     """Jobs that have something in common."""
 
     name: str
@@ -157,10 +164,10 @@ class FolderShape(msgspec.Struct, frozen=True, gc=False):
 
 
 class FolderRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/folders", Need.VIEW)
+    @route("GET /v1/folders", Permission.VIEW)
     async def list_folders(
         self, request: web.Request, filters: Deferred[JobFilters], by: _Groupings = ("name",)
-    ) -> dict[str, list[FolderShape]]:
+    ) -> dict[str, list[FolderSchema]]:
         """The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
 
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
@@ -170,8 +177,12 @@ class FolderRoutes(ContextResource, tag="jobs"):
         jobs = [stored.value for stored in filters().select(request, self._context)]
         mirror, sees = self._mirror, self._context.visibility(request).sees
         broken = [job for job in jobs if job.name in mirror.outages]
-        blocked = [job for job in jobs if job.name not in mirror.outages and any(map(sees, blockers(mirror, job)))]
-        folders: dict[str, list[FolderShape]] = {}
+        blocked = [
+            job
+            for job in jobs
+            if job.name not in mirror.outages and any(map(sees, find_blocking_ancestors(mirror, job)))
+        ]
+        folders: dict[str, list[FolderSchema]] = {}
         for grouping, sorter in sorters.items():
             folders[grouping] = _describe_folders(
                 _count_jobs(jobs, sorter), _count_jobs(broken, sorter), _count_jobs(blocked, sorter)
@@ -180,10 +191,10 @@ class FolderRoutes(ContextResource, tag="jobs"):
         return folders
 
 
-def _count_jobs(jobs: Iterable[Job], sorter: Folders) -> Counter[str]:
+def _count_jobs(jobs: Iterable[Job], sorter: FolderFunction) -> Counter[str]:
     return Counter(name for job in jobs for name in sorter(job) or ("",))
 
 
-def _describe_folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderShape]:
+def _describe_folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderSchema]:
     names = sorted(jobs, key=lambda name: (not name, name.lower(), name))
-    return [FolderShape(name, jobs[name], broken[name], blocked[name]) for name in names]
+    return [FolderSchema(name, jobs[name], broken[name], blocked[name]) for name in names]

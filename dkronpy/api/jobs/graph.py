@@ -13,30 +13,35 @@ from msgspec import UNSET, UnsetType
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.parameters import JobName
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import CheckResult, ParentRunShape, parent_runs
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.dependency import Dependency, Outcome, Require
-from dkronpy.core.model.job import Job, JobState, JobStatus
+from dkronpy.api.base.schemas import CheckResult, ParentRunSchema, describe_parent_runs
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.dependency import Dependency, ParentOutcome, RequiredParents
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.execution import ParentRun
 from dkronpy.core.values.units import TimeNs, format_duration
-from dkronpy.storage.catalog.chains import blockers
-from dkronpy.storage.catalog.job_names import open_runs, state_of
+from dkronpy.storage.catalog.chains import find_blocking_ancestors
+from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
 
-_OUTCOME_WORDS: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
+_OUTCOME_WORDS: Final = {
+    ParentOutcome.SUCCESS: "success",
+    ParentOutcome.FAILURE: "failure",
+    ParentOutcome.COMPLETION: "run",
+}
 
 
-class GraphParentShape(msgspec.Struct, frozen=True):
+class GraphParentSchema(msgspec.Struct, frozen=True):
     """A parent and its required outcome."""
 
     job: str
-    on: Outcome
+    on: ParentOutcome
     exists: bool
     """False if the job has been deleted."""
-    met: list[ParentRunShape]
+    met: list[ParentRunSchema]
     """This parent's runs that have met the condition, while the job waits for its other parents."""
 
 
-class GraphJobShape(msgspec.Struct, frozen=True):
+class GraphJobSchema(msgspec.Struct, frozen=True):
     """A job that has parents or dependents. `require` and `window` are null if it has no parents."""
 
     name: str
@@ -44,8 +49,8 @@ class GraphJobShape(msgspec.Struct, frozen=True):
     disabled: bool
     running: int
     """Executions that have not ended."""
-    parents: list[GraphParentShape]
-    require: Require | None
+    parents: list[GraphParentSchema]
+    require: RequiredParents | None
     window: str | None
     children: list[str]
     shadow: bool
@@ -55,15 +60,15 @@ class GraphJobShape(msgspec.Struct, frozen=True):
     """Not sent: the job itself has it."""
 
 
-class GraphShape(msgspec.Struct, frozen=True):
+class GraphSchema(msgspec.Struct, frozen=True):
     """Jobs that run after each other, sorted by name."""
 
-    jobs: list[GraphJobShape]
+    jobs: list[GraphJobSchema]
 
 
 class GraphRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/graph", Need.VIEW)
-    async def get_graph(self, request: web.Request) -> GraphShape:
+    @route("GET /v1/graph", Permission.VIEW)
+    async def get_graph(self, request: web.Request) -> GraphSchema:
         """All jobs that have parents or dependents, and which parents have already met their condition. Sorted by
         name."""
         visibility = self._context.visibility(request)
@@ -74,10 +79,10 @@ class GraphRoutes(ContextResource, tag="jobs"):
         )
         return self._describe_graph(jobs, visibility)
 
-    @route("GET /v1/jobs/{job}/graph", Need.VIEW)
-    async def get_job_graph(self, request: web.Request, name: JobName) -> GraphShape:
+    @route("GET /v1/jobs/{job}/graph", Permission.VIEW)
+    async def get_job_graph(self, request: web.Request, name: JobName) -> GraphSchema:
         """The job, and all its direct and indirect parents and dependents. Sorted by name."""
-        self._context.job(name)
+        self._context.require_job(name)
         visibility = self._context.visibility(request)
         jobs = visibility.jobs
         ancestors = _find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
@@ -88,24 +93,24 @@ class GraphRoutes(ContextResource, tag="jobs"):
         """Return the job's dependents that the caller may see."""
         return self._mirror.dependents.get(name, set()) - visibility.hidden_relatives(name)
 
-    def _describe_graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
+    def _describe_graph(self, names: Iterable[str], visibility: Visibility) -> GraphSchema:
         now = self._now()
-        return GraphShape([self._describe(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
+        return GraphSchema([self._describe(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
-    def _describe(self, job: Job, now: TimeNs, visibility: Visibility) -> GraphJobShape:
+    def _describe(self, job: Job, now: TimeNs, visibility: Visibility) -> GraphJobSchema:
         mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
         parents = () if dependency is None else dependency.parents
-        return GraphJobShape(
+        return GraphJobSchema(
             name=job.name,
             status=state.status,
             disabled=job.disabled,
-            running=sum(1 for _ in open_runs(mirror, job.name)),
+            running=sum(1 for _ in unfinished_executions(mirror, job.name)),
             parents=[
-                GraphParentShape(
+                GraphParentSchema(
                     parent.job,
                     parent.on,
                     parent.job in mirror.jobs,
-                    parent_runs(run for run in counting(job, state, now) if run.job == parent.job),
+                    describe_parent_runs(run for run in pending_parent_runs(job, state, now) if run.job == parent.job),
                 )
                 for parent in parents
             ],
@@ -113,7 +118,7 @@ class GraphRoutes(ContextResource, tag="jobs"):
             window=None if dependency is None else format_duration(dependency.window),
             children=sorted(self._visible_children(job.name, visibility)),
             shadow=job.shadow,
-            blocked_by=sorted(filter(visibility.sees, blockers(mirror, job))),
+            blocked_by=sorted(filter(visibility.sees, find_blocking_ancestors(mirror, job))),
         )
 
 
@@ -127,19 +132,19 @@ def _find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> 
     return reached
 
 
-def counting(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:
+def pending_parent_runs(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:
     """Return the parents' runs that have met their condition within the window, while the job waits for other
     parents."""
     dependency = job.dependency
-    if dependency is None or dependency.alone:
+    if dependency is None or dependency.needs_only_one_parent:
         return []
     return [run for run in state.met if run.at >= now - dependency.window and run.job in dependency.names]
 
 
-def follows(dependency: Dependency) -> str:
+def describe_dependency(dependency: Dependency) -> str:
     """Describe in plain English what a job runs after."""
     parts = [f"{_OUTCOME_WORDS[parent.on]} of {parent.job}" for parent in dependency.parents]
-    if dependency.alone:
+    if dependency.needs_only_one_parent:
         return " or ".join(f"every {part}" for part in parts)
     parts = [f"a {part}" for part in parts]
     return f"{', '.join(parts[:-1])} and {parts[-1]} that end within {format_duration(dependency.window)} of each other"

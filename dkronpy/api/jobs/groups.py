@@ -7,24 +7,24 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, STRING, JsonObject, object_of
 from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, InPath, parse_note, validate_count
 from dkronpy.api.base.query import TakeFlag
-from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid, parse_field
+from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, parse_field, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Int64, RunId, Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Int64, RunId, Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.model.unknown_fields import check_names
+from dkronpy.core.model.unknown_fields import reject_synonyms
 from dkronpy.core.values.fields import check_group_name
-from dkronpy.core.values.scalars import as_whole
+from dkronpy.core.values.scalars import as_int
 
-MAX_PLACES: Final = 100_000
+MAX_SLOTS: Final = 100_000
 _DEFAULT_GROUP: Final = ConcurrencyGroup()
 _GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
-_MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_PLACES, "default": 1}
+_MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_SLOTS, "default": 1}
 _GroupBody = Annotated[JsonObject, InBody(object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA))]
 
 
@@ -32,7 +32,7 @@ _Runs = dict[tuple[str, int], Execution]
 """One execution of each run, by the job's name and the run's id."""
 
 
-class GroupUseShape(msgspec.Struct, frozen=True):
+class GroupUseSchema(msgspec.Struct, frozen=True):
     """A run that holds a place or waits for one."""
 
     job: str
@@ -42,7 +42,7 @@ class GroupUseShape(msgspec.Struct, frozen=True):
     """When it was decided."""
 
 
-class ConcurrencyGroupShape(msgspec.Struct, frozen=True):
+class ConcurrencyGroupSchema(msgspec.Struct, frozen=True):
     """A concurrency group. Its lists only have the runs of jobs that your roles show."""
 
     name: str
@@ -57,8 +57,8 @@ class ConcurrencyGroupShape(msgspec.Struct, frozen=True):
     """The directory on the servers that defines it. Only its files can change it. Empty: none."""
     removed_from: str
     """The directory on the servers from which it was removed, at `updated_at`. Empty: none."""
-    running: list[GroupUseShape]
-    waiting: list[GroupUseShape]
+    running: list[GroupUseSchema]
+    waiting: list[GroupUseSchema]
     running_count: int
     """How many runs hold a place, including those of jobs that your roles don't show."""
     waiting_count: int
@@ -66,51 +66,51 @@ class ConcurrencyGroupShape(msgspec.Struct, frozen=True):
 
 
 class GroupRoutes(ContextResource, tag="groups"):
-    @route("GET /v1/groups", Need.SIGN_IN)
-    async def groups(self, request: web.Request) -> list[ConcurrencyGroupShape]:
+    @route("GET /v1/groups", Permission.SIGN_IN)
+    async def groups(self, request: web.Request) -> list[ConcurrencyGroupSchema]:
         """All concurrency groups that are defined or that jobs name. Sorted by name."""
         visibility, runs = self._context.visibility(request), self._find_runs()
         return [self._describe(name, visibility, *runs) for name in sorted(self._visible_names(visibility))]
 
-    @route("GET /v1/groups/{group}", Need.SIGN_IN)
-    async def group(self, request: web.Request, name: _GroupName) -> ConcurrencyGroupShape:
+    @route("GET /v1/groups/{group}", Permission.SIGN_IN)
+    async def group(self, request: web.Request, name: _GroupName) -> ConcurrencyGroupSchema:
         """A concurrency group, the runs that hold its places, and those that wait."""
         visibility = self._context.visibility(request)
         if name not in self._visible_names(visibility):
             raise _no_group(name)
         return self._describe(name, visibility, *self._find_runs())
 
-    @route("PUT /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
+    @route("PUT /v1/groups/{group}", Permission.EDIT_ALL, errors=[409, 503, 507])
     async def define_group(
         self, request: web.Request, name: _GroupName, body: _GroupBody, take: TakeFlag
-    ) -> JsonResponse[ConcurrencyGroupShape]:
+    ) -> JsonResponse[ConcurrencyGroupSchema]:
         """Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the
         places that they hold.
 
         name: If given, the name in the path.
         200: The group, as changed.
         201: The new group."""
-        check_names(body, ("max",))
+        reject_synonyms(body, ("max",))
         parse_field("name", check_group_name, name)
         if body.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
-        slots = validate_count("max", as_whole(body.get("max", 1)), MAX_PLACES)
+        slots = validate_count("max", as_int(body.get("max", 1)), MAX_SLOTS)
         description = parse_field("description", parse_note, body.get("description"))
-        created = await self._catalog.groups.define(name, slots, description, by=by(request), take=take)
+        created = await self._catalog.groups.define(name, slots, description, by=author_of(request), take=take)
         shape = self._describe(name, self._context.visibility(request), *self._find_runs())
-        return answer(request, shape, status=201 if created else 200)
+        return respond(request, shape, status=201 if created else 200)
 
-    @route("DELETE /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
-    async def undefine_group(self, request: web.Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupShape:
+    @route("DELETE /v1/groups/{group}", Permission.EDIT_ALL, errors=[409, 503, 507])
+    async def undefine_group(self, request: web.Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupSchema:
         """Delete a concurrency group. If jobs still name it, it allows one run. Returns the group as it was."""
         shape = self._describe(name, self._context.visibility(request), *self._find_runs())
-        if not await self._catalog.groups.undefine(name, by=by(request), take=take):
+        if not await self._catalog.groups.undefine(name, by=author_of(request), take=take):
             raise _no_group(name)
         return shape
 
     def _visible_names(self, visibility: Visibility) -> set[str]:
         """Return the names of the groups that are defined for the caller's use, or that a visible job names."""
-        surroundings = self._context.surroundings_of(visibility)
+        surroundings = self._context.scope_of(visibility)
         return {*filter(surroundings.sees_group, self._mirror.concurrency_groups), *surroundings.named_groups}
 
     def _find_runs(self) -> tuple[dict[str, _Runs], dict[str, _Runs]]:
@@ -121,18 +121,18 @@ class GroupRoutes(ContextResource, tag="groups"):
             run = (execution.job, execution.group)
             if execution.concurrency_group:
                 holding.setdefault(execution.concurrency_group, {})[run] = execution
-            elif execution.waits and (job := self._mirror.jobs.get(execution.job)) is not None:
+            elif execution.is_waiting and (job := self._mirror.jobs.get(execution.job)) is not None:
                 for name in job.value.concurrency_groups:
                     waiting.setdefault(name, {})[run] = execution
         return holding, waiting
 
     def _describe(
         self, name: str, visibility: Visibility, holding: dict[str, _Runs], waiting: dict[str, _Runs]
-    ) -> ConcurrencyGroupShape:
+    ) -> ConcurrencyGroupSchema:
         found = self._mirror.concurrency_groups.get(name)
         group = _DEFAULT_GROUP if found is None else found.value
         running, queued = holding.get(name, {}), waiting.get(name, {})
-        return ConcurrencyGroupShape(
+        return ConcurrencyGroupSchema(
             name=name,
             max=group.max,
             description=group.description,
@@ -148,14 +148,14 @@ class GroupRoutes(ContextResource, tag="groups"):
         )
 
 
-def _describe_runs(found: _Runs, visibility: Visibility) -> list[GroupUseShape]:
+def _describe_runs(found: _Runs, visibility: Visibility) -> list[GroupUseSchema]:
     oldest_first = sorted(found.items(), key=lambda item: item[1].decided)
     return [
-        GroupUseShape(job, run, str(run), time_or_null(execution.decided))
+        GroupUseSchema(job, run, str(run), time_or_null(execution.decided))
         for (job, run), execution in oldest_first
         if visibility.unlimited or job in visibility.jobs
     ]
 
 
-def _no_group(name: str) -> Problem:
-    return Problem(404, f"there is no concurrency group {name[:200]!r}: GET /v1/groups lists them")
+def _no_group(name: str) -> HttpError:
+    return HttpError(404, f"there is no concurrency group {name[:200]!r}: GET /v1/groups lists them")

@@ -9,23 +9,30 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
+from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEvent, ObjectKind, changed_fields
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.values.differences import MASK, Concealed, FieldValues, by_path, concealed, differences
+from dkronpy.core.values.differences import MASK, Concealed, FieldValues, conceal_values, diff_for_audit, flatten_fields
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.passwords import contains_password, is_password
 from dkronpy.core.values.units import SECOND
 
 _WRITE_ACTIONS: Final = frozenset(
-    {Action.CREATED, Action.CHANGED, Action.ENABLED, Action.DISABLED, Action.RESTORED, Action.DELETED}
+    {
+        AuditAction.CREATED,
+        AuditAction.CHANGED,
+        AuditAction.ENABLED,
+        AuditAction.DISABLED,
+        AuditAction.RESTORED,
+        AuditAction.DELETED,
+    }
 )
 
 
-def writes_job(event: AuditEntry) -> bool:
+def is_job_write(event: AuditEvent) -> bool:
     return event.kind == ObjectKind.JOB and event.action in _WRITE_ACTIONS
 
 
-def with_job_values(event: AuditEntry, edits: Sequence[Edit]) -> AuditEntry:
+def with_job_values(event: AuditEvent, edits: Sequence[Edit]) -> AuditEvent:
     """Return an event about a job's write with the changed values, if the job's `edits` (oldest first) still have
     them."""
     index = bisect_right(edits, event.version or event.at, key=lambda edit: edit.since) - 1
@@ -37,25 +44,27 @@ def with_job_values(event: AuditEntry, edits: Sequence[Edit]) -> AuditEntry:
     before, after = (None if job is None else _flatten_job(job) for job in (old, edit.job))
     if before is None or after is None:
         before, after = (values and _without_defaults(values) for values in (before, after))
-    changes, cut = differences(before, after)
+    changes, cut = diff_for_audit(before, after)
     return msgspec.structs.replace(event, changes=changes, cut=cut)
 
 
-def _belongs_to_edit(event: AuditEntry, old: Job | None, edit: Edit) -> bool:
+def _belongs_to_edit(event: AuditEvent, old: Job | None, edit: Edit) -> bool:
     """Whether an audit event was recorded together with this edit. Events of release 0.2.0 name no version."""
-    if (edit.job is None) != (event.action == Action.DELETED):
+    if (edit.job is None) != (event.action == AuditAction.DELETED):
         return False
     if event.version:
         return event.version == edit.since
-    fields = ", ".join(changed_fields(old, edit.job))[:MAX_DETAIL]
+    fields = ", ".join(changed_fields(old, edit.job))[:MAX_DETAIL_CHARS]
     return event.by == edit.by and event.at - edit.since < SECOND and event.detail in ("", fields)
 
 
 def _flatten_job(job: Job) -> FieldValues:
     """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
-    document = job.document()
-    stored = dict(by_path({"executor_config": job.executor_config, "processors": job.processors}))
-    values = {path: _conceal_if_secret(path, stored.get(path, shown), shown) for path, shown in by_path(document)}
+    document = job.to_document()
+    stored = dict(flatten_fields({"executor_config": job.executor_config, "processors": job.processors}))
+    values = {
+        path: _conceal_if_secret(path, stored.get(path, shown), shown) for path, shown in flatten_fields(document)
+    }
     schedules, parameters = document["schedules"], document["parameters"]
     if schedules:
         values["schedules"] = Concealed(schedules, [{**e, "env": dict.fromkeys(e["env"], MASK)} for e in schedules])
@@ -76,7 +85,7 @@ def _conceal_if_secret(path: str, value: Any, shown: Any) -> Any:
 
 def _conceal_variables(text: str) -> Any:
     try:
-        return concealed(parse_environment(text))
+        return conceal_values(parse_environment(text))
     except ValueError:  # an executor of a package may read it in another way
         return Concealed(text)
 

@@ -6,16 +6,16 @@ from collections.abc import Callable
 
 from dkronpy.api.base.context import Services
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.explanation import as_error
-from dkronpy.core.planner.missing_nodes import lacking
-from dkronpy.core.planner.placement.targeting import Candidates
+from dkronpy.core.model.runs.explanation import describe_obstacle
+from dkronpy.core.planner.missing_nodes import executor_obstacle
+from dkronpy.core.planner.placement.targeting import CandidateNodes
 
 
-def candidates_of(services: Services) -> Candidates:
+def candidates_of(services: Services) -> CandidateNodes:
     """Return the nodes to pick from. Only the leader knows which are connected, so all live nodes count as
     connected."""
     members = services.cluster.members()
-    return Candidates(members, services.mirror.drains, [member.name for member in members if member.alive])
+    return CandidateNodes(members, services.mirror.drains, [member.name for member in members if member.is_alive])
 
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
@@ -25,11 +25,11 @@ def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]
     candidates = candidates_of(services)
 
     def warnings(job: Job) -> list[tuple[str, str]]:
-        if job.external:
+        if job.is_external:
             return []
-        fit = candidates.of(job)
-        if fit.alive or fit.absent or not fit.refusing or (obstacle := lacking(job, fit.refusing)) is None:
+        fit = candidates.for_job(job)
+        if fit.alive or fit.absent or not fit.refusing or (obstacle := executor_obstacle(job, fit.refusing)) is None:
             return []
-        return [("tags", f"{as_error(obstacle)}. Change the job or that setting, or choose other nodes")]
+        return [("tags", f"{describe_obstacle(obstacle)}. Change the job or that setting, or choose other nodes")]
 
     return warnings

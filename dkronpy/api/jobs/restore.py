@@ -10,26 +10,34 @@ from typing import Annotated, Final, cast
 from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import TextFlag
 from dkronpy.api.base.requests import decode, read_body
-from dkronpy.api.base.responses import Problem, encode, invalid
+from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, names_shadow
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.api.jobs.validation import (
+    MAX_BULK_BYTES,
+    MAX_ERRORS,
+    has_shadow_field,
+    name_in,
+    order_in_batches,
+    validate_job,
+)
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import parse_counters
-from dkronpy.core.planner.counters import restored
+from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.chains import definition
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Change, Mirror
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writing import Owned
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writing import OwnedByDirectoryError
 from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
@@ -48,33 +56,33 @@ class JobBackup:
         self._keep_shadow: set[str] = set()
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
-        self.refused: list[tuple[str, SpecError | Owned]] = []
+        self.refused: list[tuple[str, SpecError | OwnedByDirectoryError]] = []
         """The name of each invalid item, or its index if it has no name, and its error."""
         for index, item in enumerate(items):
             try:
                 self._add(item, mirror)
-            except (SpecError, Owned) as error:
+            except (SpecError, OwnedByDirectoryError) as error:
                 self.refused.append(((name_in(item) or f"[{index}]")[:64], error))
         self._batches = self._order_jobs(mirror)
 
     def _add(self, item: object, mirror: Mirror) -> None:
-        old = definition(mirror, name_in(item) or "")
+        old = get_job_definition(mirror, name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        job, counters = checked_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
+        job, counters = validate_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
-        old = definition(mirror, job.name)  # A name that was too long has been shortened.
+        old = get_job_definition(mirror, job.name)  # A name that was too long has been shortened.
         if old is not None and old.source:
-            raise Owned.job(old)
+            raise OwnedByDirectoryError.job(old)
         self.jobs[job.name], self.counters[job.name] = job, counters
-        if not names_shadow(item):
+        if not has_shadow_field(item):
             self._keep_shadow.add(job.name)
 
     def _order_jobs(self, mirror: Mirror) -> list[list[str]]:
         """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
         while True:
             try:
-                return batches(self.jobs, mirror)
+                return order_in_batches(self.jobs, mirror)
             except SpecError as error:
                 for place, message in error.errors:
                     name, _, field = place.rpartition(".")
@@ -94,7 +102,7 @@ class JobBackup:
             for field, message in error.errors if isinstance(error, SpecError) else ():
                 yield f"{name}.{field}" if field else name, message
 
-    async def store(self, writer: Jobs, *, by: str, since: Mapping[str, int]) -> None:
+    async def store(self, writer: JobRecordWriter, *, by: str, since: Mapping[str, int]) -> None:
         """Write the jobs, parents before their dependents. `since` has that argument of `writer.put` for each job."""
         for names in self._batches:
             await asyncio.gather(
@@ -113,11 +121,11 @@ class JobBackup:
 
 # ---- The route.
 
-LEADER_WAIT: Final = 5.0
+LEADER_TIMEOUT_SECONDS: Final = 5.0
 
 
 class RestoreRoutes(ContextResource, tag="jobs"):
-    @route("POST /v1/restore", Need.ADMIN, errors=[409, 503, 507])
+    @route("POST /v1/restore", Permission.ADMIN, errors=[409, 503, 507])
     async def restore(self, request: web.Request, upload: _Upload, atomic: TextFlag, warnings: TextFlag) -> str:
         """Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
 
@@ -135,13 +143,13 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
         if atomic or not backup.jobs:
             backup.require_all()
-        await backup.store(self._catalog.jobs, by=by(request), since={})
+        await backup.store(self._catalog.jobs, by=author_of(request), since={})
         if backup.refused:
             log.warning("a restore has left out %s", join_names([name for name, _ in backup.refused]))
         await self._wait_for_counters(backup.counters)
         provisions = self._context.provisions
-        jobs = unhurried(backup.jobs.items())
-        results = [_format_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
+        jobs = cooperatively(backup.jobs.items())
+        results = [_format_success(name, provisions.find_missing(job) if warnings else ()) async for name, job in jobs]
         results += [f"fail create {name}: {error}" for name, error in backup.refused]
         # As in Dkron, the response is a JSON string that contains a JSON list.
         return encode(results).decode()
@@ -152,9 +160,9 @@ class RestoreRoutes(ContextResource, tag="jobs"):
 
         def is_pending(name: str) -> bool:
             state = state_of(self._mirror, name)
-            return restored(state, counters[name]) != state
+            return restore_counters(state, counters[name]) != state
 
-        def on_change(changes: Sequence[Change]) -> None:
+        def on_change(changes: Sequence[RecordChange]) -> None:
             written = {change.name for change in changes if change.kind == "states"}
             pending.difference_update([name for name in written & pending if not is_pending(name)])
             if not pending:
@@ -164,7 +172,7 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         if pending := set(filter(is_pending, counters)):
             unsubscribe = self._mirror.subscribe(on_change)
             try:
-                async with asyncio.timeout(LEADER_WAIT):
+                async with asyncio.timeout(LEADER_TIMEOUT_SECONDS):
                     await complete.wait()
             except TimeoutError:
                 log.warning("no leader has added the counters of %d restored jobs yet", len(pending))
@@ -180,7 +188,7 @@ def _format_success(name: str, lacks: Sequence[str]) -> str:
 
 async def _read_upload(request: web.Request) -> bytes:
     """Return the uploaded backup: the field `file` of a form, or the whole body. Raises HttpError 400 or 413."""
-    request = request.clone(client_max_size=MAX_BODY)
+    request = request.clone(client_max_size=MAX_BULK_BYTES)
     if not request.content_type.startswith("multipart/"):
         return await read_body(request)
     try:
@@ -189,7 +197,7 @@ async def _read_upload(request: web.Request) -> bytes:
             if isinstance(part, BodyPartReader) and part.name == "file":
                 return await _read_part(part)
     except (ValueError, web.HTTPBadRequest, HttpProcessingError) as error:
-        raise Problem(400, f"the form can't be read: {' '.join(str(error).split())[:300]}") from None
+        raise HttpError(400, f"the form can't be read: {' '.join(str(error).split())[:300]}") from None
     raise invalid(("file", "is missing: send the backup as the form's field 'file', or as the body"))
 
 
@@ -197,8 +205,8 @@ async def _read_part(part: BodyPartReader) -> bytes:
     read = bytearray()
     while chunk := await part.read_chunk():
         read += chunk
-        if len(read) > MAX_BODY:
-            raise Problem(413, f"the backup is too large: at most {MAX_BODY} bytes are allowed")
+        if len(read) > MAX_BULK_BYTES:
+            raise HttpError(413, f"the backup is too large: at most {MAX_BULK_BYTES} bytes are allowed")
     return bytes(read)
 
 

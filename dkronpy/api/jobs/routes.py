@@ -11,10 +11,10 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, caller, check_environment, refuse, writable
+from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
-from dkronpy.api.base.idempotency import gone
-from dkronpy.api.base.job_json import NEVER, unhurried
+from dkronpy.api.base.idempotency import result_gone
+from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
 from dkronpy.api.base.query import Alias, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.requests import (
@@ -26,28 +26,28 @@ from dkronpy.api.base.requests import (
     is_conditional,
     read_body,
 )
-from dkronpy.api.base.responses import CountedList, FieldError, JsonResponse, answer_bytes, encode, invalid
+from dkronpy.api.base.responses import CountedList, FieldErrorSchema, JsonResponse, encode, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import JOB_FIELDS, triggered
-from dkronpy.api.base.surroundings import Surroundings
+from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
+from dkronpy.api.base.scope import CallerScope
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings
-from dkronpy.api.jobs.validation import checked_job, merged, name_in, names_shadow, warnings_of
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, has_shadow_field, name_in, validate_job
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.parameter import given
-from dkronpy.core.model.records import Deed, TriggerRecord
+from dkronpy.core.model.parameter import build_trigger_env
+from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.requests import TriggerSpec, parse_trigger, to_trigger
-from dkronpy.core.model.unknown_fields import MAX_FOUND, unknown_fields
+from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
 from dkronpy.core.options.dkron_compat import Notes
-from dkronpy.core.options.hidden_options import stand_ins, with_hidden
-from dkronpy.core.planner.dkron_compat import with_plain_keys
-from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
+from dkronpy.core.planner.dkron_compat import lowercase_keys
+from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.writers.jobs import Written, parent_errors
+from dkronpy.storage.catalog.writers.jobs import JobWriteResult, parent_errors
 
 _RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 """Clients may send the fields of a response back without a warning."""
@@ -79,23 +79,23 @@ class _JobPage(msgspec.Struct, kw_only=True):
 
 
 class JobRoutes(ContextResource, tag="jobs"):
-    def _replay_run(self, request: web.Request, replayed: Deed) -> web.Response:
+    def _replay_run(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
         return self._respond_run(request, self._replayed_job(request, replayed), int(replayed.id))
 
-    def _replay_write(self, request: web.Request, replayed: Deed, status: int = 200) -> web.Response:
+    def _replay_write(self, request: web.Request, replayed: IdempotentRequest, status: int = 200) -> web.Response:
         group = int(replayed.id) if replayed.id else None
-        written = Written(self._replayed_job(request, replayed), replayed.created, group)
+        written = JobWriteResult(self._replayed_job(request, replayed), replayed.created, group)
         return self._respond(request, written, status=201 if replayed.created else status)
 
-    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
         return self._replay_write(request, replayed, status=201)
 
-    @route("GET /v1/jobs/{job}", Need.VIEW)
+    @route("GET /v1/jobs/{job}", Permission.VIEW)
     async def get_job(self, request: web.Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
         """A job."""
-        return answer_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
+        return respond_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
 
-    @route("GET /v1/jobs", Need.VIEW)
+    @route("GET /v1/jobs", Permission.VIEW)
     async def list_jobs(
         self,
         request: web.Request,
@@ -113,15 +113,15 @@ class JobRoutes(ContextResource, tag="jobs"):
         # The unfiltered list is cached as a whole.
         if "?" not in request.raw_path:
             headers = {"X-Total-Count": str(len(visibility.jobs))}
-            return answer_bytes(request, await self._context.job_json.all(visibility), headers=headers)
+            return respond_bytes(request, await self._context.job_json.all(visibility), headers=headers)
         jobs = filters().select(request, self._context)
         if by is not None or folder is not None:
             folders = folders_by(by or "", visibility.jobs)
             jobs = [stored for stored in jobs if (folder or "") in (folders(stored.value) or ("",))]
         body = await self._context.job_json.array(await self._sort_and_slice(jobs, page()), visibility)
-        return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
+        return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
-    @route("POST /v1/jobs", Need.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_replay_creation)
+    @route("POST /v1/jobs", Permission.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_replay_creation)
     async def create_job(self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
@@ -129,7 +129,14 @@ class JobRoutes(ContextResource, tag="jobs"):
         in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
-    @route("PATCH /v1/jobs", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write, documented=["take"])
+    @route(
+        "PATCH /v1/jobs",
+        Permission.EDIT,
+        errors=[409],
+        headers=PRECONDITIONS,
+        replay=_replay_write,
+        documented=["take"],
+    )
     async def patch_named_job(
         self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
@@ -142,7 +149,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             return await self._put(request, data, notes, status=201, take=take, run=run)
         return await self._patch(request, name, data, notes, take=take)
 
-    @route("PUT /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
+    @route("PUT /v1/jobs/{job}", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def replace_job(
         self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
@@ -153,45 +160,45 @@ class JobRoutes(ContextResource, tag="jobs"):
         _check_same_name(data, name)
         return await self._put(request, {**data, "name": name}, notes, status=200, take=take, run=run)
 
-    @route("PATCH /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
+    @route("PATCH /v1/jobs/{job}", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def patch_job(self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
         """Merge the body into the job (RFC 7396). null resets a field to its default."""
         return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
     async def _patch(self, request: web.Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
         _check_same_name(data, name)
-        expect = expected_revision(request, self._context.job(name).revision)
+        expect = expected_revision(request, self._context.require_job(name).revision)
         amended = Notes()
 
         def change(old: Job) -> Job:
-            job, amended[:] = self._validate(request, self._context.surroundings(request), merged(old, data), old)
+            job, amended[:] = self._validate(request, self._context.scope(request), apply_job_patch(old, data), old)
             return job
 
-        written = await self._catalog.jobs.change(name, change, by=by(request), expect=expect, take=take)
+        written = await self._catalog.jobs.change(name, change, by=author_of(request), expect=expect, take=take)
         return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
 
-    @route("DELETE /v1/jobs/{job}", Need.EDIT, errors=[409, 503, 507], headers=PRECONDITIONS)
+    @route("DELETE /v1/jobs/{job}", Permission.EDIT, errors=[409, 503, 507], headers=PRECONDITIONS)
     async def delete_job(self, request: web.Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
         """Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted.
         Returns the deleted job."""
-        stored = self._context.job(name)
+        stored = self._context.require_job(name)
         body = self._context.job_body(request, stored)
         expect = expected_revision(request, stored.revision)
         sees = self._context.visibility(request).sees
-        await self._catalog.jobs.delete(name, by=by(request), expect=expect, take=take, sees=sees)
-        return answer_bytes(request, body)
+        await self._catalog.jobs.delete(name, by=author_of(request), expect=expect, take=take, can_see=sees)
+        return respond_bytes(request, body)
 
-    @route("POST /v1/jobs/{job}/toggle", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
+    @route("POST /v1/jobs/{job}/toggle", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def toggle_job(self, request: web.Request, name: JobName) -> _WrittenJob:
         """Disable an enabled job, or enable a disabled one."""
-        expect = expected_revision(request, self._context.job(name).revision)
+        expect = expected_revision(request, self._context.require_job(name).revision)
         written = await self._catalog.jobs.change(
-            name, lambda job: writable(request, job, _toggle(job)), by=by(request), expect=expect
+            name, lambda job: require_writable(request, job, _toggle(job)), by=author_of(request), expect=expect
         )
         return self._respond(request, written, status=200)
 
-    @route("POST /v1/jobs/{job}", Need.RUN, replay=_replay_run, operation_id="runJobShort")
-    @route("POST /v1/jobs/{job}/run", Need.RUN, replay=_replay_run)
+    @route("POST /v1/jobs/{job}", Permission.RUN, replay=_replay_run, operation_id="runJobShort")
+    @route("POST /v1/jobs/{job}/run", Permission.RUN, replay=_replay_run)
     async def run_job(
         self, request: web.Request, stored: ExistingJob, data: Annotated[JsonObject, InBody(TriggerSpec)]
     ) -> _TriggeredJob:
@@ -205,28 +212,30 @@ class JobRoutes(ContextResource, tag="jobs"):
         200: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a
             leader."""
         name = stored.value.name
-        spec = parse_trigger(with_offsets({**data, "timezone": stored.value.timezone}))
-        author, usable = by(request), self._context.usable_secrets(request)
+        spec = parse_trigger(add_time_offsets({**data, "timezone": stored.value.timezone}))
+        author, usable = author_of(request), self._context.usable_secrets(request)
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)
-            return to_trigger(spec, job.parameters, now=now, by=author, usable=usable)
+            return to_trigger(spec, job.parameters, now=now, by=author, usable_secrets=usable)
 
         group = await self._catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
-        return self._respond_run(request, self._mirror.jobs.get(name, stored), group, unknown_fields(TriggerSpec, data))
+        return self._respond_run(
+            request, self._mirror.jobs.get(name, stored), group, find_unknown_fields(TriggerSpec, data)
+        )
 
     def _respond_run(
         self, request: web.Request, stored: Versioned[Job], group: int, warnings: Sequence[tuple[str, str]] = ()
     ) -> web.Response:
         body = _with_warnings(_with_run(self._context.job_body(request, stored), group), warnings)
-        return answer_bytes(request, body, headers={"Location": request.path})
+        return respond_bytes(request, body, headers={"Location": request.path})
 
-    def _replayed_job(self, request: web.Request, replayed: Deed) -> Versioned[Job]:
+    def _replayed_job(self, request: web.Request, replayed: IdempotentRequest) -> Versioned[Job]:
         """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
         stored = self._context.visibility(request).jobs.get(replayed.job)
         if stored is None:
-            raise gone(f"job {replayed.job!r}")
+            raise result_gone(f"job {replayed.job!r}")
         return stored
 
     async def _put(
@@ -234,25 +243,25 @@ class JobRoutes(ContextResource, tag="jobs"):
     ) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
         visibility = self._context.visibility(request)
-        scope = self._context.surroundings_of(visibility)
+        scope = self._context.scope_of(visibility)
         stored = visibility.jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
-        if stand_ins(data):
+        if find_marker_fields(data):
             data = await self._restore_secrets(request, data)
         job, amended = self._validate(request, scope, data, old)
         if run:
             # The run gets no values, so this raises an error if a parameter needs one.
-            given(job.parameters, {}, {})
+            build_trigger_env(job.parameters, {}, {})
         written = await self._catalog.jobs.put(
             job,
-            by=by(request),
+            by=author_of(request),
             expect=expect,
             run=run,
             take=take,
-            keep_shadow=not names_shadow(data),
+            keep_shadow=not has_shadow_field(data),
             # The stored job may be hidden from the caller, or may have changed since it was validated.
-            check=lambda current: current is old or refuse(self._context.surroundings(request).refusals(current, job)),
+            check=lambda current: current is old or raise_refusals(self._context.scope(request).refusals(current, job)),
         )
         warnings = _collect_warnings(written, data, notes + amended)
         return self._respond(request, written, status=201 if written.created else status, warnings=warnings)
@@ -264,17 +273,17 @@ class JobRoutes(ContextResource, tag="jobs"):
             name = check_name(name_in(data) or "")
         except ValueError:  # The job's validation reports the name.
             return data
-        for edit in reversed(await self._catalog.jobs.edits(name)):
-            if edit.job is not None and caller(request).access.allows(Need.EDIT, name, edit.job):
-                data = with_hidden(data, edit.job)
+        for edit in reversed(await self._catalog.jobs.list_edits(name)):
+            if edit.job is not None and caller(request).access.allows(Permission.EDIT, name, edit.job):
+                data = restore_hidden_options(data, edit.job)
         return data
 
     def _validate(
-        self, request: web.Request, scope: Surroundings, data: dict[str, Any], old: Job | None
+        self, request: web.Request, scope: CallerScope, data: dict[str, Any], old: Job | None
     ) -> tuple[Job, Notes]:
         """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
         validate = partial(
-            checked_job,
+            validate_job,
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
@@ -292,11 +301,11 @@ class JobRoutes(ContextResource, tag="jobs"):
             if is_conditional(request):
                 raise
             job = validate(data, dkron_notes=notes)
-        refuse(scope.refusals(old, job))
+        raise_refusals(scope.refusals(old, job))
         return job, notes
 
     def _respond(
-        self, request: web.Request, written: Written, *, status: int, warnings: Sequence[tuple[str, str]] = ()
+        self, request: web.Request, written: JobWriteResult, *, status: int, warnings: Sequence[tuple[str, str]] = ()
     ) -> web.Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
@@ -306,14 +315,14 @@ class JobRoutes(ContextResource, tag="jobs"):
         body = _with_warnings(body, [*warnings, *refusal_warnings(self._services)(stored.value)])
         name = stored.value.name
         headers = {"Location": f"/v1/jobs/{name if name.isascii() else quote(name)}", "ETag": etag(stored.revision)}
-        return answer_bytes(request, body, status=status, headers=headers)
+        return respond_bytes(request, body, status=status, headers=headers)
 
     async def _sort_and_slice(self, jobs: list[Versioned[Job]], page: _JobPage) -> list[Versioned[Job]]:
         """Return the requested page of `jobs`, which are sorted by name."""
         if page.sort in ("id", "name"):
             return (jobs if page.order == "ASC" else jobs[::-1])[page.start : page.end]
         key = self._sort_key(page.sort)
-        pairs = [(key(stored), stored) async for stored in unhurried(jobs)]
+        pairs = [(key(stored), stored) async for stored in cooperatively(jobs)]
         pairs.sort(key=itemgetter(0), reverse=page.order == "DESC")
         return [stored for _, stored in pairs[page.start : page.end]]
 
@@ -323,7 +332,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         if field in _STATE_SORTS:
             lowest = "" if field == "status" else 0
             return lambda stored: getattr(state_of(self._mirror, stored.value.name), field) or lowest
-        return lambda stored: self._context.job_json.next(stored) or NEVER
+        return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
 def _toggle(job: Job) -> Job:
@@ -332,27 +341,31 @@ def _toggle(job: Job) -> Job:
 
 def _with_run(body: bytes, group: int) -> bytes:
     """Add the triggered run to a job's JSON."""
-    return b'%b,"run":%b}' % (body[:-1], encode(triggered(group)))
+    return b'%b,"run":%b}' % (body[:-1], encode(describe_run(group)))
 
 
 def _decode_job(raw: bytes) -> tuple[dict[str, Any], Notes]:
     """Return the JSON object in a body, and what was ignored in it. Raises HttpError 400."""
     data, notes = decode_as_go(raw)
-    return with_plain_keys(as_object(data)), notes
+    return lowercase_keys(as_object(data)), notes
 
 
-def _collect_warnings(written: Written, data: dict[str, Any], notes: Notes) -> Notes:
+def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Notes) -> Notes:
     """Return the warnings about a request's `data` and the job that it has become. An unknown field gets only one."""
-    unknown = unknown_fields(Job, data, _RESPONSE_FIELDS)
+    unknown = find_unknown_fields(Job, data, _RESPONSE_FIELDS)
     fields = dict(unknown)
-    return [*unknown, *[note for note in notes if note[0] not in fields][:MAX_FOUND], *warnings_of(written.job.value)]
+    return [
+        *unknown,
+        *[note for note in notes if note[0] not in fields][:MAX_REPORTED_FIELDS],
+        *find_warnings(written.job.value),
+    ]
 
 
 def _with_warnings(body: bytes, warnings: Sequence[tuple[str, str]]) -> bytes:
     """Add warnings to a job's JSON if there are any."""
     if not warnings:
         return body
-    return b'%b,"warnings":%b}' % (body[:-1], msgspec.json.encode([FieldError(*each) for each in warnings]))
+    return b'%b,"warnings":%b}' % (body[:-1], msgspec.json.encode([FieldErrorSchema(*each) for each in warnings]))
 
 
 def _check_same_name(data: dict[str, Any], name: str) -> None:

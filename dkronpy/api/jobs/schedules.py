@@ -15,66 +15,66 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
-from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
 from dkronpy.api.base.query import FalseByDefault, QueryTime, integer, with_default
-from dkronpy.api.base.responses import FieldError, invalid
+from dkronpy.api.base.responses import FieldErrorSchema, invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, one_of
-from dkronpy.api.jobs.graph import follows
-from dkronpy.api.jobs.validation import timing
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.job import TIMING, Job
-from dkronpy.core.model.nodes.member import split_count
+from dkronpy.api.base.schemas import Timestamp, one_of
+from dkronpy.api.jobs.graph import describe_dependency
+from dkronpy.api.jobs.validation import validate_timing
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import TIMING_FIELDS, Job
+from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
-from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.planner.timing.minutes import bursts
+from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.schedule import Schedule, describe_fire
-from dkronpy.core.schedule.description import describe
-from dkronpy.core.schedule.mistakes import schedule_mistakes
-from dkronpy.core.schedule.preview import Shift
-from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.schedule.description import describe_schedule as describe
+from dkronpy.core.schedule.mistakes import find_schedule_mistakes
+from dkronpy.core.schedule.preview import ClockChangeEffect
+from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Text, validated
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.fields import Text, parse_document
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
 # ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 
-DEFAULT_COUNT: Final = 5
-MAX_COUNT: Final = 1000
+DEFAULT_FIRES: Final = 5
+MAX_FIRES: Final = 1000
 _CLOCK_CHANGED: Final = "clock_changed"
-FireCount = Annotated[int, with_default(integer(1, MAX_COUNT), DEFAULT_COUNT)]
+FireCount = Annotated[int, with_default(integer(1, MAX_FIRES), DEFAULT_FIRES)]
 _PREVIEW_EXTRAS: Final[dict[str, JsonObject]] = {
     "name": NULLABLE_STRING,
-    "count": integer(1, MAX_COUNT).schema | {"nullable": True, "default": DEFAULT_COUNT},
+    "count": integer(1, MAX_FIRES).schema | {"nullable": True, "default": DEFAULT_FIRES},
 }
-_PreviewBody = Annotated[JsonObject, InBody(Job, required=True, only=TIMING, adjust=_PREVIEW_EXTRAS)]
+_PreviewBody = Annotated[JsonObject, InBody(Job, required=True, only=TIMING_FIELDS, adjust=_PREVIEW_EXTRAS)]
 
 
-class FireShape(msgspec.Struct, frozen=True, gc=False):
+class FireSchema(msgspec.Struct, frozen=True, gc=False):
     """An upcoming fire in UTC and in its local time."""
 
     time: Timestamp
     local: Timestamp
     """On the clock of the schedule's zone."""
-    dst: Annotated[str, one_of(*Shift, _CLOCK_CHANGED)] | None
+    dst: Annotated[str, one_of(*ClockChangeEffect, _CLOCK_CHANGED)] | None
     """How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap.
     `first_of_two`: its time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the
     previous fire. null: not at all."""
 
 
-class FiresShape(msgspec.Struct, frozen=True):
+class FiresSchema(msgspec.Struct, frozen=True):
     """A schedule and its next fires."""
 
     description: str
     """The schedule in plain English."""
     timezone: str | UnsetType
     """The time zone of the schedule, or of the first of several. Missing if the job follows others."""
-    fires: list[FireShape]
-    warnings: list[FieldError] | UnsetType = UNSET
+    fires: list[FireSchema]
+    warnings: list[FieldErrorSchema] | UnsetType = UNSET
     """Likely mistakes in the schedules, with what to write instead. Only in previews."""
 
 
@@ -85,56 +85,56 @@ class _PreviewName(Document, frozen=True, gc=False):
 
 
 class ScheduleRoutes(ContextResource, tag="schedules"):
-    @route("GET /v1/jobs/{job}/next", Need.VIEW)
-    async def next_fires(self, request: web.Request, stored: ExistingJob, count: FireCount) -> FiresShape:
+    @route("GET /v1/jobs/{job}/next", Permission.VIEW)
+    async def next_fires(self, request: web.Request, stored: ExistingJob, count: FireCount) -> FiresSchema:
         """The job's next fires. A disabled, expired or dependent job has none."""
         job = stored.value
         if job.dependency is not None:
-            return FiresShape(description(job), UNSET, [])
+            return FiresSchema(describe_schedule(job), UNSET, [])
         early = early_fires(state_of(self._mirror, job.name))
         return self._fires(job, count, early)
 
-    @route("POST /v1/schedule/preview", Need.SIGN_IN)
-    async def preview_schedule(self, request: web.Request, body: _PreviewBody) -> FiresShape:
+    @route("POST /v1/schedule/preview", Permission.SIGN_IN)
+    async def preview_schedule(self, request: web.Request, body: _PreviewBody) -> FiresSchema:
         """The next fires of any schedule, without creating a job.
 
         body: The fields of a job that say when it fires.
         name: The job's name, from which `H`, `R` and `~` are drawn."""
         count = body.pop("count", None)
-        count = DEFAULT_COUNT if count is None else validate_count("count", count, MAX_COUNT)
-        timing = {field: body[field] for field in TIMING if field in body}
-        name = validated(_PreviewName, body).name
-        job = msgspec.structs.replace(validated(Job, with_offsets({**timing, "name": "preview"})), name=name)
+        count = DEFAULT_FIRES if count is None else validate_count("count", count, MAX_FIRES)
+        timing = {field: body[field] for field in TIMING_FIELDS if field in body}
+        name = parse_document(_PreviewName, body).name
+        job = msgspec.structs.replace(parse_document(Job, add_time_offsets({**timing, "name": "preview"})), name=name)
         if not job.schedule and not job.schedules:
             raise invalid(("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *"))
         fires = self._fires(job, count)
-        warnings = [FieldError(*mistake) for mistake in schedule_mistakes(job)]
+        warnings = [FieldErrorSchema(*mistake) for mistake in find_schedule_mistakes(job)]
         return msgspec.structs.replace(fires, warnings=warnings or UNSET)
 
-    def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresShape:
+    def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresSchema:
         """Return the job's schedule in words, its (first) time zone and its next fires. Raises HttpError 400."""
         schedule = _compile_schedule(job)
         fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
-        return FiresShape(description(job), schedule.zone.name, fires)
+        return FiresSchema(describe_schedule(job), schedule.zone.name, fires)
 
 
 def next_fires(
     exclusions: Exclusions, job: Job, schedule: Schedule, now: TimeNs, count: int, early: Sequence[TimeNs] = ()
-) -> list[FireShape]:
+) -> list[FireSchema]:
     """Return the job's next `count` fires after `now`, except excluded fires and the fires that already ran `early`.
     There are fewer if the schedule ends or the job is disabled."""
-    fires: list[FireShape] = []
+    fires: list[FireSchema] = []
     for previous, fire in pairwise((now, *exclusions.next_fires(job, schedule, now, count, early))):
         described = describe_fire(schedule, fire, previous)
         dst = described.shift or (_CLOCK_CHANGED if described.clock_changed else None)
-        fires.append(FireShape(rfc3339(fire), described.local, dst))
+        fires.append(FireSchema(format_rfc3339(fire), described.local, dst))
     return fires
 
 
-def description(job: Job) -> str:
+def describe_schedule(job: Job) -> str:
     """Describe in plain English when the job fires. Its schedules must be readable."""
     if job.dependency is not None:
-        return f"After {follows(job.dependency)}"
+        return f"After {describe_dependency(job.dependency)}"
     words: list[str] = []
     for text, zone in [(job.schedule, ""), *((entry.schedule, entry.timezone) for entry in job.schedules)]:
         if text:
@@ -146,7 +146,7 @@ def description(job: Job) -> str:
 
 def _compile_schedule(job: Job) -> Schedule:
     """Return the job's schedule. Raises HttpError 400 with every problem in it."""
-    schedule, errors = timing(job)
+    schedule, errors = validate_timing(job)
     if errors:
         raise invalid(*errors)
     return schedule
@@ -154,7 +154,7 @@ def _compile_schedule(job: Job) -> Schedule:
 
 # ---- Finds the next fires of the jobs that are due soonest.
 
-SHOWN: Final = 30
+MAX_UPCOMING_FIRES: Final = 30
 _MAX_STALENESS_NS: Final = 1 * SECOND
 """How long the fires may be out of date after jobs have changed."""
 
@@ -162,7 +162,7 @@ _MAX_STALENESS_NS: Final = 1 * SECOND
 class NextFires:
     """Caches the soonest fires for the dashboard's overview: of the visible jobs, or without a `visibility` of all."""
 
-    def __init__(self, mirror: Mirror, job_json: JobJson, visibility: Visibility | None) -> None:
+    def __init__(self, mirror: Mirror, job_json: JobJsonCache, visibility: Visibility | None) -> None:
         self._mirror = mirror
         self._job_json = job_json
         self._visibility = visibility
@@ -173,7 +173,7 @@ class NextFires:
         self._overdue: tuple[int, str] | None = None
 
     @property
-    def known(self) -> bool:
+    def is_ready(self) -> bool:
         """Whether the fires have been found at least once."""
         return self._version >= 0
 
@@ -181,7 +181,7 @@ class NextFires:
         if self._search_task is not None:
             self._search_task.cancel()
 
-    def find(self, now: TimeNs) -> asyncio.Task[None]:
+    def refresh(self, now: TimeNs) -> asyncio.Task[None]:
         """Return the task that finds the fires. Starts a new one if the last result is out of date."""
         passed = bool(self._fires) and self._fires[0][0] <= now
         stale = self._job_json.version != self._version and now - self._found_at > _MAX_STALENESS_NS
@@ -209,19 +209,19 @@ class NextFires:
         if self._visibility is not None:
             jobs = self._visibility.jobs
             fires = [fire for fire in fires if fire[1] in jobs]
-        self._fires = heapq.nsmallest(SHOWN, fires)
+        self._fires = heapq.nsmallest(MAX_UPCOMING_FIRES, fires)
         self._version, self._found_at = version, now
 
 
 # ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
 
 MAX_MINUTES: Final = 1440
-MAX_JOBS: Final = 1000
+MAX_LISTED_JOBS: Final = 1000
 _SLICE_SECONDS: Final = 0.01
 _Minutes = Annotated[int, with_default(integer(1, MAX_MINUTES), 60)]
 
 
-class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
+class JobLoadSchema(msgspec.Struct, frozen=True, gc=False):
     """A job's number of fires, and the time of the first."""
 
     name: str
@@ -231,7 +231,7 @@ class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
     first: Timestamp
 
 
-class HeatmapShape(msgspec.Struct, frozen=True):
+class HeatmapSchema(msgspec.Struct, frozen=True):
     """The number of fires per minute, beginning at `start`. Excluded fires are not counted."""
 
     start: Timestamp
@@ -239,15 +239,15 @@ class HeatmapShape(msgspec.Struct, frozen=True):
     total: list[int]
     tags: dict[str, list[int]]
     """By `key=value`; `*` for jobs without tags."""
-    jobs: list[JobLoadShape] | UnsetType = UNSET
+    jobs: list[JobLoadSchema] | UnsetType = UNSET
     """Up to 1000 jobs, those with most fires first."""
 
 
 class HeatmapRoutes(ContextResource, tag="schedules"):
-    @route("GET /v1/schedule/heatmap", Need.VIEW)
+    @route("GET /v1/schedule/heatmap", Permission.VIEW)
     async def heatmap(
         self, request: web.Request, minutes: _Minutes, start: QueryTime, jobs: FalseByDefault
-    ) -> HeatmapShape:
+    ) -> HeatmapSchema:
         """The number of fires in each minute, in total, by node tag and by job.
 
         start: The first minute. Default: the current one.
@@ -255,8 +255,8 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
         200: The number of fires per minute, without excluded ones."""
         start = start or self._now()
         start -= start % MINUTE
-        heatmap = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
-        loads: list[JobLoadShape] = []
+        heatmap = HeatmapSchema(format_rfc3339(start), minutes, [0] * minutes, {})
+        loads: list[JobLoadSchema] = []
         turn = time.monotonic() + _SLICE_SECONDS
         for stored in self._context.jobs(request):
             job = stored.value
@@ -266,15 +266,15 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
                 await asyncio.sleep(0)
                 turn = time.monotonic() + _SLICE_SECONDS
         if jobs:
-            busiest = heapq.nsmallest(MAX_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
+            busiest = heapq.nsmallest(MAX_LISTED_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
             heatmap = msgspec.structs.replace(heatmap, jobs=busiest)
         return heatmap
 
-    def _add_fires(self, heatmap: HeatmapShape, job: Job, start: TimeNs, end: TimeNs) -> JobLoadShape | None:
+    def _add_fires(self, heatmap: HeatmapSchema, job: Job, start: TimeNs, end: TimeNs) -> JobLoadSchema | None:
         """Count the job's fires in [start, end), and return them if there are any."""
         try:
-            schedule = compiled(job)
-            names = [f"{key}={split_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
+            schedule = compile_schedule(job)
+            names = [f"{key}={split_tag_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
         except ValueError:
             return None  # this version can't read the job, so it does not fire
         rows = [heatmap.total]
@@ -283,20 +283,20 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
                 heatmap.tags[name] = [0] * heatmap.minutes
             rows.append(heatmap.tags[name])
         first, total = None, 0
-        for fire, count in bursts(job, schedule, self._context.exclusions, start, end):
+        for fire, count in count_fires_by_interval(job, schedule, self._context.exclusions, start, end):
             if count and first is None:
                 first = fire
             total += count
             for row in rows:
                 row[(fire - start) // MINUTE] += count
-        return None if first is None else JobLoadShape(job.name, names, total, rfc3339(first))
+        return None if first is None else JobLoadSchema(job.name, names, total, format_rfc3339(first))
 
 
 # ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
 
 
 class ZoneRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/zones", Need.VIEW)
+    @route("GET /v1/zones", Permission.VIEW)
     async def list_zones(self, request: web.Request) -> dict[str, str]:
         """The IANA time zones of all jobs that have one of their own, by job."""
         jobs = self._context.visibility(request).jobs

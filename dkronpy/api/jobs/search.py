@@ -10,20 +10,20 @@ from aiohttp import web
 
 from dkronpy.api.base.describe import HttpHeader, JobDocument
 from dkronpy.api.base.query import integer
-from dkronpy.api.base.responses import JsonResponse, answer_bytes
+from dkronpy.api.base.responses import JsonResponse, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs.folders import JobFilters
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 
-MAX_LIMIT: Final = 100
+MAX_RESULTS: Final = 100
 _MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "integer"})
 
 
 class JobSearchRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/search", Need.VIEW, documented=("search", "limit"))
+    @route("GET /v1/search", Permission.VIEW, documented=("search", "limit"))
     async def search_jobs(
-        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LIMIT)] = 10, filters: JobFilters
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_RESULTS)] = 10, filters: JobFilters
     ) -> Annotated[JsonResponse[list[JobDocument]], _MATCH_COUNT]:
         """The jobs that fit some words best.
 
@@ -33,7 +33,7 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
         jobs = filters.select(request, self._context)
         best = heapq.nsmallest(limit, jobs, key=lambda stored: _rank(stored.value, words))
         body = await self._context.job_json.array(best, self._context.visibility(request))
-        return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
+        return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
 
 def _rank(job: Job, words: Sequence[str]) -> int:

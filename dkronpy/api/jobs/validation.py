@@ -9,49 +9,54 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.core.model.auth.credentials import no_secret, used_by
-from dkronpy.core.model.dependency import LoopError, ancestors, generations
+from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
+from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
-from dkronpy.core.model.nodes.member import Member, selects_none, split_count
-from dkronpy.core.model.outage import OWNER
-from dkronpy.core.model.plain_secrets import plain_secrets
-from dkronpy.core.model.references import no_channel
+from dkronpy.core.model.nodes.member import Member, has_zero_count, split_tag_count
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.model.plain_secrets import find_plaintext_secrets
+from dkronpy.core.model.references import unknown_channel_message
 from dkronpy.core.options import executors
 from dkronpy.core.options.container_commands import command_warnings
-from dkronpy.core.options.hidden_options import NOTHING_HIDDEN, stand_ins, with_hidden
-from dkronpy.core.options.later_options import in_words, later_option
-from dkronpy.core.options.options import OptionType, boolean, option_types
-from dkronpy.core.options.processors import PROCESSORS, check
-from dkronpy.core.options.shell import SHELL, lookalike, needs_shell, shell_syntax
-from dkronpy.core.planner.dkron_compat import lenient, with_plain_keys
-from dkronpy.core.planner.placement.targeting import expected
+from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
+from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
+from dkronpy.core.options.options import OptionType, option_types, parse_boolean
+from dkronpy.core.options.processors import PROCESSORS, check_processors
+from dkronpy.core.options.shell import SHELL_DESCRIPTION, find_lookalike_char, find_shell_syntax, shell_syntax_warning
+from dkronpy.core.planner.dkron_compat import amend_dkron_job, lowercase_keys
+from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import blackout_spans
-from dkronpy.core.planner.timing.fires import compiled, first_after
+from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
-from dkronpy.core.schedule.mistakes import schedule_mistakes
-from dkronpy.core.schedule.zones import with_offsets
-from dkronpy.core.values.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
+from dkronpy.core.schedule.mistakes import find_schedule_mistakes
+from dkronpy.core.schedule.zones import add_time_offsets
+from dkronpy.core.values.environment import (
+    OPTIONS_WITH_SECRETS,
+    find_env_mistakes,
+    find_secret_names,
+    parse_environment,
+)
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.scalars import text_of
+from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
-from dkronpy.storage.catalog.job_names import other_name
+from dkronpy.storage.catalog.job_names import renamed_job_hint
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
+from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, inherit_shadow
 from dkronpy.storage.catalog.writing import JobError
 
 # ---- Turns users' input into jobs that can be stored. Beyond the model's checks, this checks schedules, tags,
 # calendars and the current time.
 
-MAX_JOB: Final = 128_000
+MAX_JOB_BYTES: Final = 128_000
 """The size of a job is limited because its commit contains it twice: as the job and as the edit."""
-LEAST_MEMORY: Final = 1 << 20
+MIN_MEMORY_BYTES: Final = 1 << 20
 """A `mem_limit` below this is probably meant in megabytes."""
 _OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
 """The releases that would ignore the field `shadow` and the newer options of executors, and run the job anyway."""
 _PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
 
 
-def checked_job(
+def validate_job(
     data: object,
     *,
     now: TimeNs,
@@ -78,46 +83,48 @@ def checked_job(
     tolerant = dkron_notes is not None
     amendments = list[tuple[str, str]]()
     if (restoring or tolerant) and isinstance(data, dict):
-        data, amendments = lenient(with_plain_keys(data), stored=restoring)
-    if isinstance(data, dict) and stand_ins(data):
-        data = data if old is None else with_hidden(data, old)
-        if lost := [(field, NOTHING_HIDDEN) for field in stand_ins(data)]:
+        data, amendments = amend_dkron_job(lowercase_keys(data), stored=restoring)
+    if isinstance(data, dict) and find_marker_fields(data):
+        data = data if old is None else restore_hidden_options(data, old)
+        if lost := [(field, NOTHING_HIDDEN_MESSAGE) for field in find_marker_fields(data)]:
             raise SpecError(lost)
     data, unreadable = _with_offsets(data)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring)
-        schedule, errors = timing(job)
+        schedule, errors = validate_timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
         unchanged = old is not None and _schedule_fields(old) == _schedule_fields(job)
         if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
             yield "schedule", f"{job.schedule!r} is in the past: write a future time"
         yield from _reference_errors(job, calendars, channels)
         if secrets is not None:
-            yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
+            yield from (
+                (field, unknown_secret_message(name)) for field, name in find_job_secrets(job) if name not in secrets
+            )
         if job.parents:
             yield from ((error.field, str(error)) for error in parents(job))
         for field, feature in _newly_used_features(job, old, restoring=restoring):
-            if names := servers_before_shadows(members()):
+            if names := find_outdated_servers(members()):
                 yield field, f"servers of an earlier release don't know {feature}: upgrade {', '.join(names)} first"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
-            yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
+            yield from check_processors({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
         for tag, value in job.tags.items():
             try:
-                split_count(value)
+                split_tag_count(value)
             except ValueError as error:
                 yield f"tags.{tag}", str(error)
 
     job = parse_job(data, find_errors)
-    if len(msgspec.json.encode(job)) > MAX_JOB:
-        raise SpecError([("", f"the job is too large: at most {MAX_JOB} bytes are allowed")])
+    if len(msgspec.json.encode(job)) > MAX_JOB_BYTES:
+        raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if dkron_notes is not None:
-        dkron_notes += [*amendments, *check(job.processors)]
-    return job if names_shadow(data) else kept_shadow(job, old)
+        dkron_notes += [*amendments, *check_processors(job.processors)]
+    return job if has_shadow_field(data) else inherit_shadow(job, old)
 
 
-def names_shadow(data: object) -> bool:
+def has_shadow_field(data: object) -> bool:
     """Whether a job's decoded JSON object sets `shadow`, with which fires are recorded but start nothing."""
     return isinstance(data, dict) and data.get("shadow") is not None
 
@@ -126,14 +133,14 @@ def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Itera
     """Yield (field, description) for each feature that the job begins to use and that outdated servers lack."""
     if job.shadow and not (old is not None and old.shadow):
         yield "shadow", "shadows"
-    option = later_option(job.executor, job.executor_config)
-    if option and not restoring and (old is None or later_option(old.executor, old.executor_config) != option):
-        yield f"executor_config.{option}", in_words(option)
+    option = find_newer_option(job.executor, job.executor_config)
+    if option and not restoring and (old is None or find_newer_option(old.executor, old.executor_config) != option):
+        yield f"executor_config.{option}", describe_newer_option(option)
 
 
-def servers_before_shadows(members: Iterable[Member]) -> list[str]:
+def find_outdated_servers(members: Iterable[Member]) -> list[str]:
     """Return the names of the servers that run an outdated release, including failed servers that may come back."""
-    servers = expected({"dkron_server": "true"}, members)
+    servers = expected_members({"dkron_server": "true"}, members)
     return [server.name for server in servers if server.tags.get("dkron_version") in _OUTDATED_RELEASES]
 
 
@@ -142,28 +149,28 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
     if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
         return []
     excused = restoring or (tolerant and not job.executor_config)
-    if excused and (not job.executor or executors.find(job.executor)):
+    if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
-    return executors.check(job.executor, job.executor_config)
+    return executors.check_executor_config(job.executor, job.executor_config)
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
     """Return a job's JSON object with its times in RFC 3339, and any errors in them. Errors remove all times."""
     try:
-        return with_offsets(data), []
+        return add_time_offsets(data), []
     except SpecError as error:
         given = cast("dict[str, Any]", data)
         times = ("starts_at", "expires_at", "blackouts")
         return {field: value for field, value in given.items() if field not in times}, error.errors
 
 
-def timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
+def validate_timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
     """Return the job's schedule, and every problem in its schedules, time zones and blackouts as (field, message). The
     schedule leaves out what has a problem."""
     errors: list[tuple[str, str]] = []
     while True:
         try:
-            schedule = compiled(job)
+            schedule = compile_schedule(job)
             if job.blackouts:
                 blackout_spans(job.blackouts, job.timezone)
         except ScheduleError as error:
@@ -188,34 +195,38 @@ def _reset_field(job: Job, field: str) -> Job:
     return msgspec.structs.replace(job, **{first: (*entries[:index], entry, *entries[index + 1 :])})
 
 
-def warnings_of(job: Job) -> list[tuple[str, str]]:
+def find_warnings(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
-    warnings = [*schedule_mistakes(job), *plain_secrets(job)]
+    warnings = [*find_schedule_mistakes(job), *find_plaintext_secrets(job)]
     nowhere = "has the count 0, which selects no node, so the job never runs: write a count from 1, or set disabled"
-    warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if selects_none(tag)]
+    warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if has_zero_count(tag)]
     config = job.executor_config
-    if problems := executors.failures(job.executor, config):
+    if problems := executors.config_warnings(job.executor, config):
         return [*warnings, *problems]
-    allowed = OPTIONS.get(job.executor, config)
-    misplaced = [option for option, text in config.items() if option not in allowed and secrets_in(text)]
+    allowed = OPTIONS_WITH_SECRETS.get(job.executor, config)
+    misplaced = [option for option, text in config.items() if option not in allowed and find_secret_names(text)]
     warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]
-    if (executor := executors.find(job.executor)) is None:
+    if (executor := executors.find_executor(job.executor)) is None:
         return warnings
     types, command = option_types(executor), config.get("command") or ""
     if (env := config.get("env")) and types.get("env") is OptionType.MAP:
-        warnings += [("executor_config.env", message) for message in env_mistakes(env)]
+        warnings += [("executor_config.env", message) for message in find_env_mistakes(env)]
     limit = config.get("mem_limit") if types.get("mem_limit") is OptionType.SIZE else None
-    if limit and 0 < parse_bytes(limit) < LEAST_MEMORY:
+    if limit and 0 < parse_bytes(limit) < MIN_MEMORY_BYTES:
         message = (
             f"{limit} is less than most programs need, and a run that uses more is killed: write a size such as 512MB"
         )
         warnings.append(("executor_config.mem_limit", message))
-    if character := lookalike(command):
+    if character := find_lookalike_char(command):
         plain = _PLAIN_CHARACTERS.get(character, "blanks")
         message = f"contains {character!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
-    if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (syntax := shell_syntax(command)):
-        warnings.append(("executor_config.command", needs_shell(syntax)))
+    if (
+        job.executor == SHELL_DESCRIPTION.name
+        and not parse_boolean(config.get("shell") or "false")
+        and (syntax := find_shell_syntax(command))
+    ):
+        warnings.append(("executor_config.command", shell_syntax_warning(syntax)))
     return warnings + command_warnings(job.executor, config)
 
 
@@ -226,31 +237,31 @@ def _reference_errors(
     for index, name in enumerate(job.calendars):
         if calendars is not None and name not in calendars:
             yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
-    for field, name in job.notify.named:
-        if name == OWNER:
+    for field, name in job.notify.channel_fields:
+        if name == OWNER_CHANNEL:
             if not job.owner_email:
-                yield field, f"{OWNER!r} stands for owner_email, which is empty: set it"
+                yield field, f"{OWNER_CHANNEL!r} stands for owner_email, which is empty: set it"
         elif channels is not None and name not in channels:
-            yield field, no_channel(name)
+            yield field, unknown_channel_message(name)
 
 
 def name_in(data: object) -> str | None:
     """Return the field `name` of a decoded JSON object; None if it is missing or not a name."""
-    return text_of(data.get("name")) if isinstance(data, dict) else None
+    return scalar_text(data.get("name")) if isinstance(data, dict) else None
 
 
-def merged(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
+def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
     """Return the job as a JSON object, with the patch merged into it (RFC 7396). An object for the job's `env` changes
     single variables, although the job shows them as text."""
-    shown = job.document()
+    shown = job.to_document()
     config = patch.get("executor_config")
     if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
         env = parse_environment(job.executor_config.get("env") or "{}")
         shown["executor_config"] = {**job.executor_config, "env": env}
-    return merge(shown, patch)
+    return merge_patch(shown, patch)
 
 
-def merge(target: Any, patch: Any) -> Any:
+def merge_patch(target: Any, patch: Any) -> Any:
     """Apply an RFC 7396 merge patch: merge objects, remove keys set to null, replace anything else. The recursion is
     safe, because decoding JSON limits the depth."""
     if not isinstance(patch, dict):
@@ -260,7 +271,7 @@ def merge(target: Any, patch: Any) -> Any:
         if value is None:
             result.pop(key, None)
         else:
-            result[key] = merge(result.get(key), value)
+            result[key] = merge_patch(result.get(key), value)
     return result
 
 
@@ -270,18 +281,18 @@ def _schedule_fields(job: Job) -> object:
 
 def _is_past(schedule: Schedule, now: TimeNs) -> bool:
     """Whether the last fire of the schedule has passed, including the grace period of `@after`."""
-    last = schedule.next(0) if first_after(schedule, now) is None else None
+    last = schedule.next(0) if cached_next_fire(schedule, now) is None else None
     return last is not None and last + (schedule.grace or 0) <= now
 
 
 # ---- What requests with many jobs have in common: their size, and the order in which jobs are written.
 
-MAX_BODY: Final = 64 << 20
+MAX_BULK_BYTES: Final = 64 << 20
 MAX_ERRORS: Final = 1000
 _BATCH_JOBS: Final = 64
 
 
-def batches(
+def order_in_batches(
     jobs: Mapping[str, Job],
     mirror: Mirror,
     path: Callable[[str], str] = str,
@@ -312,18 +323,18 @@ def batches(
         if (count := more + len(mirror.dependents.get(parent, set()) - jobs.keys())) > MAX_DEPENDENTS
     }
     try:
-        layers = generations({name: parents(name) for name in jobs})
+        layers = topological_layers({name: parents(name) for name in jobs})
         for name, job in jobs.items():
             for parent in job.parents:
                 if not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
-                    renamed = other_name(mirror, parent, functools.partial(sees, name))
+                    renamed = renamed_job_hint(mirror, parent, functools.partial(sees, name))
                     text = renamed or f"there is no job {parent!r}, neither here nor on the server"
                     errors.append((field(name), text))
                 if count := crowded.pop(parent, 0):
                     errors.append((field(name), f"{parent!r} is the parent of {count} jobs: at most {MAX_DEPENDENTS}"))
-            if job.parents and len(ancestors(name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
+            if job.parents and len(find_ancestors(name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
                 errors.append((field(name), f"a job has at most {MAX_ANCESTORS} ancestors"))
-    except LoopError as error:
+    except DependencyLoopError as error:
         raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
     if errors:
         raise SpecError(errors[:MAX_ERRORS])

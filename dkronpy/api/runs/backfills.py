@@ -11,40 +11,40 @@ import msgspec
 from aiohttp import web
 from pydantic import Field
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import HttpHeader, JsonObject
-from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.parameters import ExistingJob, InBody, JobName
-from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid
+from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.records import MAX_FIRES, Backfill, BackfillPolicy, Deed
-from dkronpy.core.model.runs.execution import OF_FIRES, Execution
-from dkronpy.core.model.unknown_fields import check_names
+from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, IdempotentRequest
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution
+from dkronpy.core.model.unknown_fields import reject_synonyms
 from dkronpy.core.planner.backfills import (
-    LeftOut,
-    Past,
-    Selection,
-    TooManyFires,
-    of_backfill,
-    progress_of,
+    BackfillOmission,
+    BackfillSelection,
+    JobPast,
+    TooManyFiresError,
+    backfill_progress,
+    is_backfill_in_flight,
     select_fires,
 )
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import CHOICE, SpecError, Time, validated
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.fields import CHOICE, SpecError, Time, parse_document
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import check_startable
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 
-MAX_PARALLEL: Final = 100
+MAX_PARALLEL_RUNS: Final = 100
 
 
 class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
@@ -53,15 +53,15 @@ class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
     start: Time = msgspec.field(default=None, name="from")
     end: Time = msgspec.field(default=None, name="to")
     policy: Annotated[BackfillPolicy, CHOICE] = BackfillPolicy.MISSING
-    parallel: Annotated[int, Field(ge=1, le=MAX_PARALLEL)] = 1
+    parallel: Annotated[int, Field(ge=1, le=MAX_PARALLEL_RUNS)] = 1
     dry_run: bool = False
 
 
 def _parse(data: dict[str, Any], now: TimeNs) -> tuple[BackfillRequest, TimeNs, TimeNs]:
     """Return the request and its range (start, end]. The default of `to` is now. Times without an offset are in the
     `timezone` of the data. Raises SpecError."""
-    check_names(data, ("from", "to"))
-    spec = validated(BackfillRequest, with_offsets(data))
+    reject_synonyms(data, ("from", "to"))
+    spec = parse_document(BackfillRequest, add_time_offsets(data))
     if spec.start is None:
         raise SpecError([("from", "is missing: write the time of the first fire, such as 2026-11-01T00:00:00Z")])
     end = now if spec.end is None else spec.end
@@ -83,7 +83,7 @@ class BackfillState(StrEnum):
     FINISHED = "finished"
 
 
-class BackfillShape(msgspec.Struct, frozen=True):
+class BackfillSchema(msgspec.Struct, frozen=True):
     """A job's newest backfill and its progress."""
 
     job_name: str
@@ -106,47 +106,47 @@ class BackfillShape(msgspec.Struct, frozen=True):
     cancelled_by: str
 
 
-class BackfillChoiceShape(msgspec.Struct, frozen=True):
+class BackfillChoiceSchema(msgspec.Struct, frozen=True):
     """The fires that a backfill runs, and those that it leaves out."""
 
     fires: list[Timestamp]
     """Oldest first."""
-    left_out: dict[LeftOut, int]
+    left_out: dict[BackfillOmission, int]
     """The number of fires in the range that are left out, by reason."""
-    backfill: BackfillShape | None
+    backfill: BackfillSchema | None
     """Null if there was nothing to run, or after a dry run."""
 
 
 _FROM_IS_REQUIRED: Final[dict[str, JsonObject]] = {"": {"required": ["from"]}, "from": {"nullable": None}}
 _BackfillBody = Annotated[JsonObject, InBody(BackfillRequest, required=True, adjust=_FROM_IS_REQUIRED)]
-_CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceShape], HttpHeader("Location")]}
+_CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceSchema], HttpHeader("Location")]}
 
 
 class BackfillRoutes(ContextResource, tag="jobs"):
-    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
         stored = self._mirror.backfills.get(replayed.job)
         if stored is None or str(stored.value.since) != replayed.id:
-            raise gone("its backfill")
-        left_out = {LeftOut(reason): count for reason, count in replayed.left_out.items()}
+            raise result_gone("its backfill")
+        left_out = {BackfillOmission(reason): count for reason, count in replayed.left_out.items()}
         return self._respond_created(request, replayed.job, stored.value, left_out)
 
-    @route("GET /v1/backfills", Need.VIEW)
-    async def backfills(self, request: web.Request) -> list[BackfillShape]:
+    @route("GET /v1/backfills", Permission.VIEW)
+    async def backfills(self, request: web.Request) -> list[BackfillSchema]:
         """The newest backfill of each job that has had one, the latest first."""
         stored = ((name, self._find_newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
         return [self._describe(*item) for item in backfills]
 
-    @route("GET /v1/jobs/{job}/backfill", Need.VIEW)
-    async def get_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
+    @route("GET /v1/jobs/{job}/backfill", Permission.VIEW)
+    async def get_backfill(self, request: web.Request, name: JobName) -> BackfillSchema:
         """The job's newest backfill and its progress."""
         return self._describe(name, self._require_newest(name).value)
 
-    @route("POST /v1/jobs/{job}/backfill", Need.RUN, errors=[409], responses=_CREATED, replay=_replay_creation)
+    @route("POST /v1/jobs/{job}/backfill", Permission.RUN, errors=[409], responses=_CREATED, replay=_replay_creation)
     async def ask_backfill(
         self, request: web.Request, job: ExistingJob, data: _BackfillBody
-    ) -> JsonResponse[BackfillChoiceShape]:
+    ) -> JsonResponse[BackfillChoiceSchema]:
         """Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at
         once.
 
@@ -162,20 +162,22 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
         if job.value.dependency is not None:
-            raise Problem(409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents")
+            raise HttpError(
+                409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents"
+            )
         before: tuple[tuple[int, int], ...] = ()
         if old is not None:
-            progress = progress_of(old.value, state_of(self._mirror, name))
+            progress = backfill_progress(old.value, state_of(self._mirror, name))
             if not progress.ended and not spec.dry_run:
-                raise Problem(
+                raise HttpError(
                     409, f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
                 )
-            before = old.value.ranges(progress.started)
+            before = old.value.covered_ranges(progress.started)
         choice = await self._select_fires(job.value, start, end, spec.policy, before, later=old is not None)
         backfill = Backfill(
             # This time identifies the backfill, so it must exceed the previous one even if clocks differ.
             max(now, job.value.created, 0 if old is None else old.value.since + 1),
-            by(request),
+            author_of(request),
             start,
             end,
             spec.policy,
@@ -184,25 +186,25 @@ class BackfillRoutes(ContextResource, tag="jobs"):
             before,
         )
         if spec.dry_run or not choice.fires:
-            return answer(request, BackfillChoiceShape([*map(rfc3339, choice.fires)], choice.left_out, None))
+            return respond(request, BackfillChoiceSchema([*map(format_rfc3339, choice.fires)], choice.left_out, None))
         left_out = {reason.value: count for reason, count in choice.left_out.items()}
         if not await self._catalog.backfills.put(backfill, job, record, left_out):
-            raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
+            raise HttpError(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
         return self._respond_created(request, name, backfill, choice.left_out)
 
     def _respond_created(
-        self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]
-    ) -> JsonResponse[BackfillChoiceShape]:
-        chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._describe(name, backfill))
-        return answer(request, chosen, status=201, headers={"Location": request.path})
+        self, request: web.Request, name: str, backfill: Backfill, left_out: dict[BackfillOmission, int]
+    ) -> JsonResponse[BackfillChoiceSchema]:
+        chosen = BackfillChoiceSchema([*map(format_rfc3339, backfill.fires)], left_out, self._describe(name, backfill))
+        return respond(request, chosen, status=201, headers={"Location": request.path})
 
-    @route("DELETE /v1/jobs/{job}/backfill", Need.RUN, errors=[409, 503, 507])
-    async def cancel_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
+    @route("DELETE /v1/jobs/{job}/backfill", Permission.RUN, errors=[409, 503, 507])
+    async def cancel_backfill(self, request: web.Request, name: JobName) -> BackfillSchema:
         """Start no more fires of the job's backfill. Runs in flight continue."""
         stored = self._require_newest(name)
-        if progress_of(stored.value, state_of(self._mirror, name)).ended:
-            raise Problem(409, f"the backfill of job {name!r} has already ended")
-        cancelled = await self._catalog.backfills.cancel(name, by=by(request))
+        if backfill_progress(stored.value, state_of(self._mirror, name)).ended:
+            raise HttpError(409, f"the backfill of job {name!r} has already ended")
+        cancelled = await self._catalog.backfills.cancel(name, by=author_of(request))
         return self._describe(name, cancelled or stored.value)
 
     def _find_newest(self, job: Job) -> Versioned[Backfill] | None:
@@ -211,9 +213,9 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         return None if backfill is None or backfill.value.since < job.created else backfill
 
     def _require_newest(self, name: str) -> Versioned[Backfill]:
-        backfill = self._find_newest(self._context.job(name).value)
+        backfill = self._find_newest(self._context.require_job(name).value)
         if backfill is None:
-            raise Problem(404, f"job {name!r} has had no backfill")
+            raise HttpError(404, f"job {name!r} has had no backfill")
         return backfill
 
     async def _select_fires(
@@ -224,22 +226,22 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         policy: BackfillPolicy,
         before: Sequence[tuple[int, int]],
         later: bool,
-    ) -> Selection:
+    ) -> BackfillSelection:
         """Select the fires to run. `later` says that the job has had a backfill. The history files such runs under the
         time of their backfill, so it must then be read beyond `end`."""
         cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
-        past = Past(
-            edits=await self._catalog.jobs.edits(job.name),
+        past = JobPast(
+            edits=await self._catalog.jobs.list_edits(job.name),
             executions=await self._read_executions(job.name, start, None if later else end + SECOND),
             backfilled=before,
             exclusions=self._context.exclusions,
-            decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
+            is_decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
         )
         try:
             return await asyncio.to_thread(select_fires, job, start, end, policy, past)
-        except TooManyFires:
+        except TooManyFiresError:
             raise invalid(
-                ("from", f"there are more than {MAX_FIRES} fires in this range: choose a shorter one")
+                ("from", f"there are more than {MAX_BACKFILL_FIRES} fires in this range: choose a shorter one")
             ) from None
         except ScheduleError as error:
             raise invalid((error.field, str(error))) from None
@@ -247,25 +249,27 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     async def _read_executions(self, name: str, since: TimeNs, until: TimeNs | None) -> list[Execution]:
         """Return the executions of fires in this time range. One record can stand for many skipped fires, so the
         preceding record is included if it reaches into the range."""
-        in_range, _ = await self._context.executions.newest(Query(job=name, since=since, until=until))
-        executions = [execution for execution in in_range if execution.trigger in OF_FIRES]
-        older, _ = await self._context.executions.page(Query(job=name, until=since), limit=1)
+        in_range, _ = await self._context.executions.newest(ExecutionQuery(job=name, since=since, until=until))
+        executions = [execution for execution in in_range if execution.trigger in FIRE_TRIGGERS]
+        older, _ = await self._context.executions.page(ExecutionQuery(job=name, until=since), limit=1)
         return executions + [execution for execution in older if execution.last > since]
 
-    def _describe(self, name: str, backfill: Backfill) -> BackfillShape:
-        progress = progress_of(backfill, state_of(self._mirror, name))
+    def _describe(self, name: str, backfill: Backfill) -> BackfillSchema:
+        progress = backfill_progress(backfill, state_of(self._mirror, name))
         in_flight = {
-            stored.value.group for stored in self._mirror.executions.get(name, {}).values() if of_backfill(stored.value)
+            stored.value.group
+            for stored in self._mirror.executions.get(name, {}).values()
+            if is_backfill_in_flight(stored.value)
         }
         if progress.ended:
             unfinished = progress.started < len(backfill.fires)
             state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED
         else:
             state = BackfillState.CANCELLING if backfill.cancelled else BackfillState.RUNNING
-        return BackfillShape(
+        return BackfillSchema(
             job_name=name,
-            start=rfc3339(backfill.start + 1),
-            end=rfc3339(backfill.end),
+            start=format_rfc3339(backfill.start + 1),
+            end=format_rfc3339(backfill.end),
             policy=backfill.policy,
             parallel=backfill.parallel,
             state=state,

@@ -11,8 +11,8 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, by
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility, author_of
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.parameters import Deferred, ExistingJob, JobName, PathText
@@ -33,19 +33,19 @@ from dkronpy.api.base.query import (
     with_default,
 )
 from dkronpy.api.base.requests import etag
-from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer, answer_bytes, no_execution
+from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_execution, respond, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import ExecutionShape, execution_shape, text_of, without_output
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
-from dkronpy.storage.catalog.job_names import job_name, state_of
+from dkronpy.storage.catalog.job_names import resolve_job_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.history.contract import Query
-from dkronpy.storage.history.rules import ENDED
-from dkronpy.storage.history.search import Criteria
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.rules import ENDED_STATES
+from dkronpy.storage.history.search import SearchCriteria
 
 # ---- The last line of an execution's output, which often says best why it failed.
 
@@ -66,31 +66,31 @@ def last_line(text: str) -> str:
     return ""
 
 
-async def last_lines(
+async def read_last_lines(
     reader: ExecutionReader, visibility: Visibility, executions: Sequence[Execution]
-) -> dict[Key, str]:
+) -> dict[ExecutionKey, str]:
     """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
-    hidden = visibility.hides_output(execution.job for execution in executions)
+    hidden = visibility.with_hidden_output(execution.job for execution in executions)
     outputs = await reader.outputs([each for each in executions if each.job not in hidden], _LAST_LINE_TAIL_BYTES)
     return {
-        execution.key: last_line(text_of(outputs[execution.key])) if execution.key in outputs else ""
+        execution.key: last_line(decode_output(outputs[execution.key])) if execution.key in outputs else ""
         for execution in executions
     }
 
 
 # ---- Executions: list, read and kill them, and delete a job's finished ones.
 
-DEFAULT_LIMIT: Final = 100
-MAX_LIMIT: Final = 1000
-TAIL: Final = 256_000
-LONG_LIST_TAIL: Final = 10_000
+DEFAULT_PAGE_EXECUTIONS: Final = 100
+MAX_PAGE_EXECUTIONS: Final = 1000
+DEFAULT_TAIL_BYTES: Final = 256_000
+LONG_LIST_TAIL_BYTES: Final = 10_000
 """How many bytes of each output are included unless `output_size_limit` is given; the second is for longer lists."""
-MAX_OUTPUT: Final = 64 << 20
+MAX_LIST_OUTPUT_BYTES: Final = 64 << 20
 """The most bytes of output in one list, of which each execution gets an equal share."""
-CLEAR_WAIT: Final = 5.0
+CLEAR_TIMEOUT_SECONDS: Final = 5.0
 """If the leader takes longer to delete the executions, the response is 202."""
 MAX_DAYS: Final = 365
-_STARTED_STATES: Final = frozenset((State.RUNNING, *ENDED))
+_STARTED_STATES: Final = frozenset((State.RUNNING, *ENDED_STATES))
 """The states of executions that their nodes have started, or tried to."""
 _SORT_KEYS: Final[dict[str, Callable[[Execution], Any]]] = {
     "id": lambda e: (e.started or e.group, e.attempt, e.node),
@@ -105,7 +105,7 @@ _SORT_KEYS: Final[dict[str, Callable[[Execution], Any]]] = {
 }
 
 
-class DayShape(msgspec.Struct, frozen=True):
+class DaySchema(msgspec.Struct, frozen=True):
     """The number of executions that ended on a day (UTC)."""
 
     date: Annotated[str, msgspec.Meta(extra_json_schema={"format": "date"})]
@@ -113,10 +113,10 @@ class DayShape(msgspec.Struct, frozen=True):
     failed_count: int
 
 
-class StatsShape(msgspec.Struct, frozen=True):
+class StatsSchema(msgspec.Struct, frozen=True):
     """The last days, oldest first."""
 
-    stats: list[DayShape]
+    stats: list[DaySchema]
 
 
 def _parse_exit_code(text: str) -> int:
@@ -135,14 +135,14 @@ ExecutionId = Annotated[PathText, Doc("The execution's id, `{group}-{attempt}-{n
 MAX_RUN_ID: Final = 2**63 - 1
 RUN_NUMBER_SCHEMA: Final[JsonObject] = {"type": "integer", "format": "int64", "minimum": 1}
 _TOTAL: Final = HttpHeader("X-Total-Count", "The total number on all pages. Only in lists of a single job.")
-_ExecutionPage = Annotated[JsonResponse[list[ExecutionShape]], _TOTAL, NEXT_CURSOR]
+_ExecutionPage = Annotated[JsonResponse[list[ExecutionSchema]], _TOTAL, NEXT_CURSOR]
 
 
 class _ExecutionFilters(msgspec.Struct, kw_only=True):
     sort: Annotated[str, choice(_SORT_KEYS), Alias("_sort")]
     """Sorts the executions within each page."""
     order: SortOrder = "DESC"
-    limit: Annotated[int, integer(1, MAX_LIMIT)] = DEFAULT_LIMIT
+    limit: Annotated[int, integer(1, MAX_PAGE_EXECUTIONS)] = DEFAULT_PAGE_EXECUTIONS
     cursor: QueryText
     """The `X-Next-Cursor` of the page before."""
     output_limit: OutputSizeLimit
@@ -177,7 +177,7 @@ class _ExecutionFilters(msgspec.Struct, kw_only=True):
 class ExecutionRoutes(ContextResource, tag="executions"):
     """The routes for executions, except for their output."""
 
-    @route("GET /v1/jobs/{job}/executions", Need.VIEW, errors=[503])
+    @route("GET /v1/jobs/{job}/executions", Permission.VIEW, errors=[503])
     async def list_job_executions(
         self, request: web.Request, stored: ExistingJob, filters: _ExecutionFilters, skipped: QueryFlag = False
     ) -> _ExecutionPage:
@@ -191,22 +191,22 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             `dispatched`)."""
         return await self._list(request, filters, stored.value.name, started=not skipped)
 
-    @route("GET /v1/executions", Need.VIEW, errors=[404, 503])
+    @route("GET /v1/executions", Permission.VIEW, errors=[404, 503])
     async def list_executions(self, request: web.Request, job: QueryText, filters: _ExecutionFilters) -> _ExecutionPage:
         """The executions of all jobs, or of the one that `job` names, newest first."""
-        return await self._list(request, filters, job_name(self._mirror, job) if job else None)
+        return await self._list(request, filters, resolve_job_name(self._mirror, job) if job else None)
 
-    @route("GET /v1/jobs/{job}/executions/{execution}", Need.VIEW, errors=[503])
+    @route("GET /v1/jobs/{job}/executions/{execution}", Permission.VIEW, errors=[503])
     async def get_execution(
         self, request: web.Request, name: JobName, id: ExecutionId, limit: Deferred[OutputSizeLimit]
-    ) -> ExecutionShape:
+    ) -> ExecutionSchema:
         """An execution."""
-        return await self._describe(request, await found_execution(self._context, name, id), limit())
+        return await self._describe(request, await require_execution(self._context, name, id), limit())
 
-    @route("GET /v1/executions/{execution}", Need.VIEW, errors=[503])
+    @route("GET /v1/executions/{execution}", Permission.VIEW, errors=[503])
     async def find_execution(
         self, request: web.Request, id: ExecutionId, limit: Deferred[OutputSizeLimit]
-    ) -> ExecutionShape:
+    ) -> ExecutionSchema:
         """The execution with this id, whatever its job.
 
         409: Several jobs have an execution with this id. The error names them."""
@@ -214,63 +214,63 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         if not matches:
             raise no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
-            raise Problem(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
+            raise HttpError(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
         return await self._describe(request, matches[0], limit())
 
-    async def _describe(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionShape:
-        (shape,) = await shapes_with_output(self._context, request, [execution], output_tail(limit, 1))
+    async def _describe(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionSchema:
+        (shape,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1))
         return shape
 
-    @route("GET /v1/busy", Need.VIEW)
-    async def busy(self, request: web.Request) -> CountedList[ExecutionShape]:
+    @route("GET /v1/busy", Permission.VIEW)
+    async def busy(self, request: web.Request) -> CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
         visibility = self._context.visibility(request)
         running = [
             run for run in self._mirror.in_flight() if run.state is not State.QUEUED and visibility.sees(run.job)
         ]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
-        shapes = [execution_shape(execution, None) for execution in running]
-        return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
+        shapes = [describe_execution(execution, None) for execution in running]
+        return respond(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
-    @route("POST /v1/jobs/{job}/executions/{execution}/kill", Need.RUN, errors=[409, 503, 507])
-    async def kill_execution(self, request: web.Request, name: JobName, id: ExecutionId) -> ExecutionShape:
+    @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
+    async def kill_execution(self, request: web.Request, name: JobName, id: ExecutionId) -> ExecutionSchema:
         """End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the
         execution. It may not have ended yet."""
-        execution = await found_execution(self._context, name, id)
-        if execution.state.final:
-            raise Problem(409, f"the execution has already ended: {execution.state}")
+        execution = await require_execution(self._context, name, id)
+        if execution.state.is_final:
+            raise HttpError(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
-            raise Problem(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
-        await self._catalog.requests.kill(execution.key, by=by(request))
-        return execution_shape(execution, None)
+            raise HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
+        await self._catalog.requests.kill(execution.key, by=author_of(request))
+        return describe_execution(execution, None)
 
-    @route("DELETE /v1/jobs/{job}/executions", Need.EDIT, errors=[503, 507])
+    @route("DELETE /v1/jobs/{job}/executions", Permission.EDIT, errors=[503, 507])
     async def clear_executions(self, request: web.Request, name: JobName) -> Annotated[JsonResponse[JobDocument], ETAG]:
         """Delete the job's finished executions and set its counters to zero.
 
         200: The executions have been deleted. Returns the job.
         202: The leader will delete them later. Returns the current job."""
-        stored = self._context.job(name)
-        await self._catalog.requests.clear(name, by=by(request))
+        stored = self._context.require_job(name)
+        await self._catalog.requests.clear(name, by=author_of(request))
         status = 200
         try:
-            async with asyncio.timeout(CLEAR_WAIT):
-                await self._mirror.without(self._mirror.keys.clear, name)
+            async with asyncio.timeout(CLEAR_TIMEOUT_SECONDS):
+                await self._mirror.wait_until_absent(self._mirror.keys.clear, name)
         except TimeoutError:
             status = 202
         stored = self._mirror.jobs.get(name, stored)
         body = self._context.job_body(request, stored)
-        return answer_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
+        return respond_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
 
-    @route("GET /v1/stats", Need.VIEW, errors=[503])
-    async def stats(self, request: web.Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsShape:
+    @route("GET /v1/stats", Permission.VIEW, errors=[503])
+    async def stats(self, request: web.Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsSchema:
         """The number of successes and failures on each of the last days (UTC), oldest first.
 
         Callers who see only some jobs get the number of those that the history still has."""
-        today = rfc3339(self._now())[:10]
+        today = format_rfc3339(self._now())[:10]
         jobs = self._context.visibility(request).names
-        counts = await self._services.history.stats(days, today=today, jobs=jobs)
-        return StatsShape([DayShape(day.date, day.success, day.failed) for day in counts])
+        counts = await self._services.history.daily_counts(days, today=today, jobs=jobs)
+        return StatsSchema([DaySchema(day.date, day.success, day.failed) for day in counts])
 
     async def _list(
         self, request: web.Request, filters: _ExecutionFilters, job: str | None, *, started: bool = False
@@ -279,7 +279,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         would: executions that have started."""
         started = started and not filters.status
         # Histories have indexes for the conditions of a `Query`, but must test each execution against `Criteria`.
-        query = Query(
+        query = ExecutionQuery(
             job=job,
             jobs=self._select_jobs(request, job, filters),
             group=filters.run_id or filters.group() or None,
@@ -288,12 +288,12 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             since=filters.since(),
             until=filters.until(),
         )
-        criteria = Criteria(
+        criteria = SearchCriteria(
             exit_codes=filters.exit_code,
             triggers=filters.trigger,
             text=filters.output,
             ignore_case=filters.ignore_case and bool(filters.output),
-            late=filters.late,
+            min_start_delay=filters.late,
         )
         reader = self._context.executions
         cursor = filters.cursor or None
@@ -306,8 +306,8 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         if cursor is not None:
             headers["X-Next-Cursor"] = cursor
         tail = output_tail(filters.output_limit, filters.limit)
-        shapes = await shapes_with_output(self._context, request, executions, tail, filters.last_line)
-        return answer(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
+        shapes = await describe_with_output(self._context, request, executions, tail, filters.last_line)
+        return respond(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
 
     def _select_jobs(self, request: web.Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
@@ -320,7 +320,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return jobs if job is None or jobs is None else jobs & {job}
 
 
-async def found_execution(context: Context, job: str, id: str) -> Execution:
+async def require_execution(context: ApiContext, job: str, id: str) -> Execution:
     """Return a job's execution by its id or its external id. Raises HttpError 404."""
     matches = await context.executions.find(id, job)
     if not matches:
@@ -331,24 +331,26 @@ async def found_execution(context: Context, job: str, id: str) -> Execution:
 def output_tail(limit: int | None, count: int) -> int:
     """Return how many bytes of each output a list of up to `count` executions includes. `limit` is the caller's."""
     if limit is None:
-        limit = TAIL if count <= DEFAULT_LIMIT else LONG_LIST_TAIL
-    return min(limit, MAX_OUTPUT // max(count, 1))
+        limit = DEFAULT_TAIL_BYTES if count <= DEFAULT_PAGE_EXECUTIONS else LONG_LIST_TAIL_BYTES
+    return min(limit, MAX_LIST_OUTPUT_BYTES // max(count, 1))
 
 
-async def shapes_with_output(
-    context: Context, request: web.Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
-) -> list[ExecutionShape]:
+async def describe_with_output(
+    context: ApiContext, request: web.Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
+) -> list[ExecutionSchema]:
     """Return executions with the last `tail` bytes of their output, if the caller may see it. A failed execution also
     says whether its job has worked since."""
-    hidden = context.visibility(request).hides_output(execution.job for execution in executions)
+    hidden = context.visibility(request).with_hidden_output(execution.job for execution in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
-    lines = await last_lines(context.executions, context.visibility(request), executions) if with_last_line else None
-    shapes: list[ExecutionShape] = []
+    lines = (
+        await read_last_lines(context.executions, context.visibility(request), executions) if with_last_line else None
+    )
+    shapes: list[ExecutionSchema] = []
     for execution in executions:
-        shape = execution_shape(execution, outputs.get(execution.key))
+        shape = describe_execution(execution, outputs.get(execution.key))
         if execution.job in hidden:
             shape = without_output(shape)
-        if execution.state.final and not execution.success:
+        if execution.state.is_final and not execution.success:
             shape = msgspec.structs.replace(shape, recovered=_has_recovered(context.services.mirror, execution))
         if lines is not None:
             shape = msgspec.structs.replace(shape, last_line=lines[execution.key])
@@ -356,7 +358,7 @@ async def shapes_with_output(
     return shapes
 
 
-def _with_start(shape: ExecutionShape) -> ExecutionShape:
+def _with_start(shape: ExecutionSchema) -> ExecutionSchema:
     """Fill in a missing start time with the end time. An execution can fail before its node reports a start."""
     return shape if shape.started_at else msgspec.structs.replace(shape, started_at=shape.finished_at)
 

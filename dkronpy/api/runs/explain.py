@@ -9,34 +9,51 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.context import Question
+from dkronpy.api.base.context import ExplainRequest
 from dkronpy.api.base.describe import STRING
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import ExecutionRecord, Timestamp, ToldShape, execution_shape, time_or_null, without_output
-from dkronpy.api.jobs.graph import counting
+from dkronpy.api.base.schemas import (
+    ExecutionRecord,
+    Timestamp,
+    ToldSchema,
+    describe_execution,
+    time_or_null,
+    without_output,
+)
+from dkronpy.api.jobs.graph import pending_parent_runs
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.runs.executions import MAX_RUN_ID, RUN_NUMBER_SCHEMA
-from dkronpy.api.runs.explain_records import Moment, Moments, by_run, due_time
-from dkronpy.api.runs.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.runs.explain_records import JobMoment, MomentReader, due_time, group_by_run
+from dkronpy.api.runs.explain_words import (
+    FireVerdict,
+    VerdictText,
+    describe_parent_progress,
+    explain_no_fire,
+    explain_no_job,
+    explain_pause,
+    explain_run,
+    format_tags,
+    user_name,
+)
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.model.runs.explanation import NO_NODE, advice, as_error
-from dkronpy.core.planner.missing_nodes import lacking, last_node, listed
+from dkronpy.core.model.runs.explanation import NO_NODE_TEXT, advice_for_reason, describe_obstacle
+from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb, unknown_last_node
 from dkronpy.core.planner.placement.targeting import MatchingNodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.fires import last_fire, next_fire, readable_schedule
-from dkronpy.core.schedule.wording import Clock, clock_in
-from dkronpy.core.schedule.zones import Zone, zone
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.wording import TimeFormatter, zone_time_formatter
+from dkronpy.core.schedule.zones import Zone, get_zone
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 
-MAX_AROUND: Final = 20
+MAX_NEARBY_FIRES: Final = 20
 """The most fires that are returned before, and after, the explained time."""
 _MAX_EXECUTIONS: Final = 100
 _OVERLAP_WORDS: Final = {
@@ -47,10 +64,10 @@ _OVERLAP_WORDS: Final = {
     Concurrency.CANCEL_OTHER: "it will be terminated first",
     Concurrency.REPLACE: "it will be killed first",
 }
-_Verdict = Annotated[Verdict, msgspec.Meta(title="Verdict")]
+_Verdict = Annotated[FireVerdict, msgspec.Meta(title="Verdict")]
 
 
-class NearbyFireShape(msgspec.Struct, frozen=True):
+class NearbyFireSchema(msgspec.Struct, frozen=True):
     """A fire or run near the explained time, and what became of it."""
 
     at: Timestamp
@@ -61,7 +78,7 @@ class NearbyFireShape(msgspec.Struct, frozen=True):
     explanation: str
 
 
-class ExplanationShape(msgspec.Struct, frozen=True):
+class ExplanationSchema(msgspec.Struct, frozen=True):
     """Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`."""
 
     job: str
@@ -80,11 +97,11 @@ class ExplanationShape(msgspec.Struct, frozen=True):
     executions: list[ExecutionRecord]
     state: State | None
     """The state of the run, the worst one if its executions differ; null if there is none."""
-    before: list[NearbyFireShape]
+    before: list[NearbyFireSchema]
     """The fires and runs before that time, newest first."""
-    after: list[NearbyFireShape]
+    after: list[NearbyFireSchema]
     """The fires and runs after that time, oldest first."""
-    told: ToldShape | None
+    told: ToldSchema | None
     """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on
     record."""
 
@@ -94,80 +111,84 @@ class _ExplainParameters(msgspec.Struct, kw_only=True):
     """The id of the run that `told` is about. Its time is then the default of `at`."""
     at: QueryTime
     """Default: the job's next fire, or else now."""
-    around: Annotated[int, integer(0, MAX_AROUND)] = 0
+    around: Annotated[int, integer(0, MAX_NEARBY_FIRES)] = 0
     """How many fires and runs `before` and `after` contain."""
-    timezone: Annotated[Zone | None, InQuery(STRING, zone)]
+    timezone: Annotated[Zone | None, InQuery(STRING, get_zone)]
     """The IANA time zone for the times in the texts. Default: the job's."""
     minute: Deferred[FalseByDefault]
     """If nothing happened in that second, explain the first fire in its minute, or else the closest run."""
 
 
 class ExplainRoutes(ContextResource, tag="schedules"):
-    @route("GET /v1/jobs/{job}/explain", Need.VIEW, errors=[503])
-    async def explain(self, request: web.Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationShape:
+    @route("GET /v1/jobs/{job}/explain", Permission.VIEW, errors=[503])
+    async def explain(self, request: web.Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationSchema:
         """Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was
         told."""
         now = self._now()
         run = query.run or 0
         at = given = query.at
         if at is None:
-            at = run or self._context.job_json.next(stored) or now
-        show = clock_in(stored.value.timezone if query.timezone is None else query.timezone.name, now)
+            at = run or self._context.job_json.next_fire(stored) or now
+        show = zone_time_formatter(stored.value.timezone if query.timezone is None else query.timezone.name, now)
         name = stored.value.name
         visibility = self._context.visibility(request)
-        edits = visibility.edits(await self._catalog.jobs.edits(name))
-        moment = await Moments(self._context).at(name, edits, at, SECOND)
+        edits = visibility.redact_edits(await self._catalog.jobs.list_edits(name))
+        moment = await MomentReader(self._context).read_moment(name, edits, at, SECOND)
         if query.minute() and moment.fire is None and not moment.executions:
-            moment = await Moments(self._context).at(name, edits, at, MINUTE)
+            moment = await MomentReader(self._context).read_moment(name, edits, at, MINUTE)
         explanation = self._explain_moment(name, edits, moment, now, show)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
         triggers = self._describe_triggers(name, moment, show)
-        if triggers and explanation.verdict is Verdict.NO_FIRE and stored.value.shadow:
-            explanation = Told(
-                Verdict.WILL_NOT_RUN, f"it will not run, although {triggers}, because the job is a shadow"
+        if triggers and explanation.verdict is FireVerdict.NO_FIRE and stored.value.shadow:
+            explanation = VerdictText(
+                FireVerdict.WILL_NOT_RUN, f"it will not run, although {triggers}, because the job is a shadow"
             )
-        elif triggers and explanation.verdict is Verdict.NO_FIRE:
-            explanation = Told(Verdict.WILL_RUN, f"it will run, because {triggers}")
+        elif triggers and explanation.verdict is FireVerdict.NO_FIRE:
+            explanation = VerdictText(FireVerdict.WILL_RUN, f"it will run, because {triggers}")
         elif triggers:
-            explanation = explanation._replace(more=f"{explanation.more} In addition, {triggers}.".strip())
-        words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.more)))
+            explanation = explanation._replace(details=f"{explanation.details} In addition, {triggers}.".strip())
+        words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.details)))
         job, edit = moment.job, moment.edit
         if not run and given is not None and moment.executions:
             run = moment.run[0].group
-        question = Question(visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show)
-        shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
+        question = ExplainRequest(
+            visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show
+        )
+        shapes = [describe_execution(execution, None, with_output=False) for execution in moment.executions]
         following = None
         if job is not None and (schedule := moment.schedule) is not None:
             following = self._context.exclusions.next_fire(job, schedule, at)
-        return ExplanationShape(
+        return ExplanationSchema(
             job=name,
-            at=rfc3339(at),
+            at=format_rfc3339(at),
             verdict=explanation.verdict,
             explanation=words,
             fire_time=time_or_null(due),
             next=time_or_null(following),
-            definition=None if job is None else job.document(),
-            definition_since=None if edit is None else rfc3339(edit.since),
+            definition=None if job is None else job.to_document(),
+            definition_since=None if edit is None else format_rfc3339(edit.since),
             definition_by=None if edit is None else edit.by,
-            executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
+            executions=shapes if visibility.allows(Permission.OUTPUT, name) else [*map(without_output, shapes)],
             state=_worst_state(moment.run) if moment.executions else None,
             before=await self._list_before(name, moment, query.around, now, show) if query.around else [],
             after=await self._list_after(stored.value, moment, query.around, now, show) if query.around else [],
             told=await self._explain_notifications(question),
         )
 
-    async def _explain_notifications(self, question: Question) -> ToldShape | None:
+    async def _explain_notifications(self, question: ExplainRequest) -> ToldSchema | None:
         for hooks in self._context.hooks:
-            if (explanation := await hooks.told(self._context, question)) is not None:
+            if (explanation := await hooks.explain_notifications(self._context, question)) is not None:
                 return explanation
         return None
 
-    def _explain_moment(self, name: str, edits: Sequence[Edit], moment: Moment, now: TimeNs, show: Clock) -> Told:
+    def _explain_moment(
+        self, name: str, edits: Sequence[Edit], moment: JobMoment, now: TimeNs, show: TimeFormatter
+    ) -> VerdictText:
         job = moment.job
         if moment.executions:
-            return of_run(moment.run, job, self._context.shown_pause, show)
+            return explain_run(moment.run, job, self._context.shown_pause, show)
         if job is None:
-            return no_job(edits, moment.start, show)
+            return explain_no_job(edits, moment.start, show)
         if moment.fire is not None:
             return (
                 self._predict_fire(job, moment.fire, show)
@@ -177,24 +198,28 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         known = [edit for edit in edits if edit.since < moment.end]
         more = ""
         if job.dependency is not None and not job.disabled:
-            more = standing(job.dependency, counting(job, state_of(self._mirror, name), now), show)
-        return Told(Verdict.NO_FIRE, no_fire(job, known, moment.start, moment.end, now, show), more)
+            more = describe_parent_progress(
+                job.dependency, pending_parent_runs(job, state_of(self._mirror, name), now), show
+            )
+        return VerdictText(FireVerdict.NO_FIRE, explain_no_fire(job, known, moment.start, moment.end, now, show), more)
 
-    def _describe_triggers(self, name: str, moment: Moment, show: Clock) -> str:
+    def _describe_triggers(self, name: str, moment: JobMoment, show: TimeFormatter) -> str:
         """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""
         waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == name]
         due = sorted((one for one in waiting if moment.start <= one.at < moment.end), key=lambda one: one.at)
-        return " and ".join(f"{person(one.by)} has asked for a run on {show(one.at)}" for one in due)
+        return " and ".join(f"{user_name(one.by)} has asked for a run on {show(one.at)}" for one in due)
 
     # ---- fires around the explained one
 
     async def _list_before(
-        self, name: str, moment: Moment, count: int, now: TimeNs, show: Clock
-    ) -> list[NearbyFireShape]:
+        self, name: str, moment: JobMoment, count: int, now: TimeNs, show: TimeFormatter
+    ) -> list[NearbyFireSchema]:
         """Return the last `count` fires and runs before that time, newest first."""
-        page, _ = await self._context.executions.page(Query(job=name, until=moment.start - 1), limit=_MAX_EXECUTIONS)
-        runs = by_run(page)
-        shapes: list[NearbyFireShape] = []
+        page, _ = await self._context.executions.page(
+            ExecutionQuery(job=name, until=moment.start - 1), limit=_MAX_EXECUTIONS
+        )
+        runs = group_by_run(page)
+        shapes: list[NearbyFireSchema] = []
         if moment.job is not None and moment.schedule is not None:
             newest = max([moment.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
             fire = last_fire(moment.job, moment.schedule, newest, moment.start)
@@ -204,14 +229,14 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         return [*shapes, *(self._describe_run(run, moment.job, show) for run in runs)][:count]
 
     async def _list_after(
-        self, job: Job, moment: Moment, count: int, now: TimeNs, show: Clock
-    ) -> list[NearbyFireShape]:
+        self, job: Job, moment: JobMoment, count: int, now: TimeNs, show: TimeFormatter
+    ) -> list[NearbyFireSchema]:
         """Return the next `count` fires and runs after that time. `job` is the present definition."""
         runs: list[list[Execution]] = []
         end = moment.end
         while len(runs) < count and end <= now:  # the history returns the newest runs first: look in growing steps
             end += max((end - moment.end) * 7, MINUTE)
-            runs = (await Moments(self._context).runs(job.name, moment.end, end - 1))[::-1]
+            runs = (await MomentReader(self._context).read_runs(job.name, moment.end, end - 1))[::-1]
         shapes = [self._describe_run(run, job, show) for run in runs[:count]]
         schedule = readable_schedule(job)
         last = max([moment.end - 1, job.since, *(max(one.group, one.last) for run in runs for one in run)])
@@ -220,70 +245,74 @@ class ExplainRoutes(ContextResource, tag="schedules"):
             last = fire
         return shapes
 
-    def _describe_run(self, run: Sequence[Execution], job: Job | None, show: Clock) -> NearbyFireShape:
+    def _describe_run(self, run: Sequence[Execution], job: Job | None, show: TimeFormatter) -> NearbyFireSchema:
         first = run[0]
-        explanation = of_run(run, job, self._context.shown_pause, show)
+        explanation = explain_run(run, job, self._context.shown_pause, show)
         # a backfilled fire belongs to the past, but its run is listed at the time of the backfill
         at = first.group if first.trigger is Trigger.BACKFILL else due_time(first)
-        return NearbyFireShape(rfc3339(at), explanation.verdict, _worst_state(run), explanation.words)
+        return NearbyFireSchema(format_rfc3339(at), explanation.verdict, _worst_state(run), explanation.words)
 
-    def _describe_fire(self, job: Job, fire: TimeNs, now: TimeNs, show: Clock) -> NearbyFireShape:
+    def _describe_fire(self, job: Job, fire: TimeNs, now: TimeNs, show: TimeFormatter) -> NearbyFireSchema:
         explanation = self._predict_fire(job, fire, show) if fire > now else self._explain_unrecorded(job, fire)
-        return NearbyFireShape(rfc3339(fire), explanation.verdict, None, explanation.words)
+        return NearbyFireSchema(format_rfc3339(fire), explanation.verdict, None, explanation.words)
 
     # ---- fires without a record
 
-    def _predict_fire(self, job: Job, fire: TimeNs, show: Clock) -> Told:
+    def _predict_fire(self, job: Job, fire: TimeNs, show: TimeFormatter) -> VerdictText:
         """Predict from the current state whether a future fire will run."""
         if job.shadow:
-            return Told(
-                Verdict.WILL_NOT_RUN,
+            return VerdictText(
+                FireVerdict.WILL_NOT_RUN,
                 "it will not run, because the job is a shadow",
                 self._predict_without_shadow(job, fire, show),
             )
         mirror = self._mirror
         state = state_of(mirror, job.name)
         candidates = candidates_of(self._services)
-        fit = candidates.of(job)
-        if (pause := self._context.shown_pause) is not None and pause.holds:
+        fit = candidates.for_job(job)
+        if (pause := self._context.shown_pause) is not None and pause.is_active:
             more = "Resume scheduling before that time to let it run."
-            return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {paused(pause)}", more)
+            return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, because {explain_pause(pause)}", more)
         if state.spent:
             words = "it will not run, because the job is ephemeral: it has succeeded, and is about to be deleted"
-            return Told(Verdict.WILL_NOT_RUN, words)
-        if (excluded := self._context.exclusions.at(job, fire)) is not None:
-            words = f"it will not run, because {excluded.by} excludes all times until {show(excluded.until)}"
-            return Told(Verdict.WILL_NOT_RUN, words)
-        if job.external:
-            return Told(Verdict.WILL_RUN, f"its host will run it, and has {format_duration(job.grace)} to report that")
+            return VerdictText(FireVerdict.WILL_NOT_RUN, words)
+        if (excluded := self._context.exclusions.find(job, fire)) is not None:
+            words = f"it will not run, because {excluded.description} excludes all times until {show(excluded.until)}"
+            return VerdictText(FireVerdict.WILL_NOT_RUN, words)
+        if job.is_external:
+            return VerdictText(
+                FireVerdict.WILL_RUN, f"its host will run it, and has {format_duration(job.grace)} to report that"
+            )
         if not fit.in_session:
-            return _explain_missing_node(job, fit, fit.away or last_node(state, candidates))
+            return _explain_missing_node(job, fit, fit.absent_labels or unknown_last_node(state, candidates))
         words = f"it will run on {_list_nodes(job, fit.in_session)}"
         if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
-        in_flight = any(not run.value.state.final for run in mirror.executions.get(job.name, {}).values())
+        in_flight = any(not run.value.state.is_final for run in mirror.executions.get(job.name, {}).values())
         more = [_describe_reserved_nodes(fit)] if fit.refusing else []
         if in_flight and job.concurrency is not Concurrency.ALLOW:
             more.append(f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}.")
-        return Told(Verdict.WILL_RUN, words, " ".join(more))
+        return VerdictText(FireVerdict.WILL_RUN, words, " ".join(more))
 
-    def _predict_without_shadow(self, shadow: Job, fire: TimeNs, show: Clock) -> str:
+    def _predict_without_shadow(self, shadow: Job, fire: TimeNs, show: TimeFormatter) -> str:
         """Say what would become of a future fire if the job were no shadow."""
         explanation = self._predict_fire(msgspec.structs.replace(shadow, shadow=False), fire, show)
         return f"Otherwise {explanation.words.replace(' will ', ' would ', 1)}."
 
-    def _explain_unrecorded(self, job: Job, fire: TimeNs) -> Told:
+    def _explain_unrecorded(self, job: Job, fire: TimeNs) -> VerdictText:
         """Explain a past fire that has no record."""
         cursor = self._mirror.cursor
         state = self._mirror.states.get(job.name)
         if cursor is not None and state is not None and is_decided(cursor.value, state.value, job, fire):
             words = "a run was due, but there is no record of it any more"
-            return Told(Verdict.FORGOTTEN, words, "The job's retention decides how long records are kept.")
+            return VerdictText(FireVerdict.FORGOTTEN, words, "The job's retention decides how long records are kept.")
         leader = self._cluster.leader()
         if leader:
-            return Told(Verdict.UNDECIDED, f"it is due, but {leader}, which leads the cluster, has not started it yet")
-        return Told(
-            Verdict.UNDECIDED,
+            return VerdictText(
+                FireVerdict.UNDECIDED, f"it is due, but {leader}, which leads the cluster, has not started it yet"
+            )
+        return VerdictText(
+            FireVerdict.UNDECIDED,
             "it is due, but has not started, because no server leads the cluster",
             f"Once one does, it may still start up to {format_duration(job.catchup.window)} late.",
         )
@@ -292,7 +321,7 @@ class ExplainRoutes(ContextResource, tag="schedules"):
 def _worst_state(run: Sequence[Execution]) -> State:
     """Return the state of a run's executions, the worst one if they differ."""
     last = Run(run).last_attempts()
-    return next((one for one in last if one.state.final and not one.success), last[0]).state
+    return next((one for one in last if one.state.is_final and not one.success), last[0]).state
 
 
 def _describe_reserved_nodes(fit: MatchingNodes) -> str:
@@ -302,18 +331,21 @@ def _describe_reserved_nodes(fit: MatchingNodes) -> str:
     return f"{nodes} reserved for other jobs: {'; '.join(reasons)}."
 
 
-def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> Told:
+def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> VerdictText:
     """Describe what happens to a fire without a node. `away` names the nodes that have the tags but are away."""
     if away:
-        why, more = f"{listed(away, 'is', 'are')} away", f"Start {'it' if len(away) == 1 else 'one of them'} again."
+        why, more = (
+            f"{join_names_with_verb(away, 'is', 'are')} away",
+            f"Start {'it' if len(away) == 1 else 'one of them'} again.",
+        )
     else:
-        condition = f"has the job's tags ({tags_of(job)})" if job.tags else "can run it"
-        why, more = f"{NO_NODE} {condition}", "Start a node with these tags, or change the tags."
-        if (obstacle := lacking(job, fit.refusing)) is not None:
-            why, more = as_error(obstacle), advice(Reason.NO_TARGET)
+        condition = f"has the job's tags ({format_tags(job)})" if job.tags else "can run it"
+        why, more = f"{NO_NODE_TEXT} {condition}", "Start a node with these tags, or change the tags."
+        if (obstacle := executor_obstacle(job, fit.refusing)) is not None:
+            why, more = describe_obstacle(obstacle), advice_for_reason(Reason.NO_TARGET)
     if job.wait_for_target or (away and job.catchup.policy is not CatchupPolicy.NONE):
         more += f" The run will wait up to {format_duration(job.wait_for_target or job.catchup.window)} for one."
-    return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {why}", more)
+    return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, because {why}", more)
 
 
 def _list_nodes(job: Job, nodes: Sequence[str]) -> str:

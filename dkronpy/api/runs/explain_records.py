@@ -10,18 +10,18 @@ from typing import Final
 from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
-from dkronpy.core.planner.external_runs import MAX_EARLY
+from dkronpy.core.planner.external_runs import MAX_EARLY_START_NS
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 
 _MAX_READ_EXECUTIONS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class JobMoment:
     """What is known about a job in the period [start, end), which contains `at`: the edit whose definition applied, the
     job's fire in the period, and the executions."""
 
@@ -35,7 +35,9 @@ class Moment:
     @property
     def run(self) -> list[Execution]:
         """The executions of the fire's run, or else of the run that is closest to `at`."""
-        return min(by_run(self.executions), key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at)))
+        return min(
+            group_by_run(self.executions), key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at))
+        )
 
     @property
     def job(self) -> Job | None:
@@ -46,10 +48,10 @@ class Moment:
         return None if self.job is None else readable_schedule(self.job)
 
 
-class Moments(ContextUser):
+class MomentReader(ContextUser):
     """Looks up moments and runs in the store's mirror and the history."""
 
-    async def at(self, name: str, edits: Sequence[Edit], at: TimeNs, length: DurationNs) -> Moment:
+    async def read_moment(self, name: str, edits: Sequence[Edit], at: TimeNs, length: DurationNs) -> JobMoment:
         """Look up the second or the minute that contains `at`."""
         start = at - at % length
         end = start + length
@@ -58,7 +60,7 @@ class Moments(ContextUser):
             start = fire - fire % SECOND
             end = start + SECOND
         executions = list[Execution]()
-        if edit is not None and edit.job is not None and edit.job.external:
+        if edit is not None and edit.job is not None and edit.job.is_external:
             executions = await self._find_external(edit.job, start, end)
         if not executions:
             executions = await self._find_backfilled(name, start, end)
@@ -68,17 +70,17 @@ class Moments(ContextUser):
             start -= start % SECOND
             end = start + SECOND
             executions = [execution for execution in executions if start <= due_time(execution) < end]
-        return Moment(at, start, end, edit, fire, executions)
+        return JobMoment(at, start, end, edit, fire, executions)
 
     async def _find_recorded(self, name: str, start: TimeNs, end: TimeNs, fire: TimeNs | None) -> list[Execution]:
         """Return the executions of that time, or the shared record of several fires that includes it."""
         executions, _ = await self._context.executions.page(
-            Query(job=name, since=start, until=end - 1), limit=_MAX_READ_EXECUTIONS
+            ExecutionQuery(job=name, since=start, until=end - 1), limit=_MAX_READ_EXECUTIONS
         )
         if executions or fire is None:
             return executions
         never_ran = frozenset({State.SKIPPED, State.MISSED})
-        older, _ = await self._context.executions.page(Query(job=name, states=never_ran, until=fire), limit=1)
+        older, _ = await self._context.executions.page(ExecutionQuery(job=name, states=never_ran, until=fire), limit=1)
         return [execution for execution in older if execution.last >= fire]
 
     async def _find_external(self, job: Job, start: TimeNs, end: TimeNs) -> list[Execution]:
@@ -86,7 +88,11 @@ class Moments(ContextUser):
         their start times, so a wider range is read."""
         schedule = readable_schedule(job)
         following = None if schedule is None else next_fire(job, schedule, end)
-        query = Query(job=job.name, since=start - MAX_EARLY, until=None if following is None else following + MAX_EARLY)
+        query = ExecutionQuery(
+            job=job.name,
+            since=start - MAX_EARLY_START_NS,
+            until=None if following is None else following + MAX_EARLY_START_NS,
+        )
         executions, _ = await self._context.executions.page(query, limit=_MAX_READ_EXECUTIONS)
         return [run for run in executions if run.reported and start <= run.fire < end]
 
@@ -96,13 +102,13 @@ class Moments(ContextUser):
         stored = self._mirror.backfills.get(name)
         if stored is None or not any(start <= fire < end for fire in stored.value.fires):
             return []
-        runs = await self.runs(name, stored.value.since, None)
+        runs = await self.read_runs(name, stored.value.since, None)
         return [one for run in runs for one in run if one.trigger is Trigger.BACKFILL and start <= one.fire < end]
 
-    async def runs(self, name: str, since: TimeNs, until: TimeNs | None) -> list[list[Execution]]:
+    async def read_runs(self, name: str, since: TimeNs, until: TimeNs | None) -> list[list[Execution]]:
         """Return the job's runs between two times, newest first."""
-        executions, _ = await self._context.executions.newest(Query(job=name, since=since, until=until))
-        return by_run(executions)
+        executions, _ = await self._context.executions.newest(ExecutionQuery(job=name, since=since, until=until))
+        return group_by_run(executions)
 
 
 def due_time(execution: Execution) -> TimeNs:
@@ -110,6 +116,6 @@ def due_time(execution: Execution) -> TimeNs:
     return execution.fire or execution.group
 
 
-def by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
+def group_by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
     """Divide executions, which are ordered by run, into runs."""
     return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.group)]

@@ -8,17 +8,17 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from dkronpy.api.base.access import ANONYMOUS
-from dkronpy.api.jobs.graph import follows
-from dkronpy.api.jobs.schedules import description
+from dkronpy.api.jobs.graph import describe_dependency
+from dkronpy.api.jobs.schedules import describe_schedule
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
-from dkronpy.core.model.runs.explanation import VERBS, advice, failure, why
+from dkronpy.core.model.runs.explanation import FAILURE_VERBS, advice_for_reason, explain_failure, explain_reason
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.backlog import fire_between
+from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.schedule.wording import Clock, span
+from dkronpy.core.schedule.wording import TimeFormatter, format_span
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 
 _MAX_NAMED_NODES: Final = 5
@@ -38,7 +38,7 @@ _TRIGGER_WORDS: Final = {
     Trigger.LINK: "a signed link started it",
 }
 _STATE_WORDS: Final = {
-    **VERBS,
+    **FAILURE_VERBS,
     State.SUCCESS: "succeeded",
     State.RUNNING: "is running",
     State.DISPATCHED: "is about to start",
@@ -48,7 +48,7 @@ _STATE_WORDS: Final = {
 }
 
 
-class Verdict(StrEnum):
+class FireVerdict(StrEnum):
     """What happened or will happen at that time."""
 
     RAN = "ran"
@@ -71,73 +71,77 @@ class Verdict(StrEnum):
     """The job did not exist at that time."""
 
 
-class Told(NamedTuple):
+class VerdictText(NamedTuple):
     """A verdict with its text. `words` follows a time and a colon, and `details` has further whole sentences."""
 
-    verdict: Verdict
+    verdict: FireVerdict
     words: str
-    more: str = ""
+    details: str = ""
 
 
-def person(by: str) -> str:
+def user_name(by: str) -> str:
     """Return who did something. Requests without a token have no name."""
     return "someone" if by in ("", ANONYMOUS) else by
 
 
-def of_run(executions: Sequence[Execution], job: Job | None, pause: Pause | None, show: Clock) -> Told:
+def explain_run(
+    executions: Sequence[Execution], job: Job | None, pause: Pause | None, show: TimeFormatter
+) -> VerdictText:
     """Describe a run by its executions. `job` is its definition, if that is still known, and `pause` the cluster's
     newest pause."""
     first = min(executions, key=lambda execution: execution.attempt)
-    if first.waits:
+    if first.is_waiting:
         until = f" It gives up on {show(first.not_before)}." if first.not_before else ""
-        return Told(Verdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until.strip())
-    if not first.attempt and not first.state.ran:
-        verdict = Verdict.SKIPPED if first.state is State.SKIPPED else Verdict.MISSED
-        because, more = _describe_reason(first, job, show), advice(first.reason)
+        return VerdictText(
+            FireVerdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until.strip()
+        )
+    if not first.attempt and not first.state.may_have_run:
+        verdict = FireVerdict.SKIPPED if first.state is State.SKIPPED else FireVerdict.MISSED
+        because, more = _describe_reason(first, job, show), advice_for_reason(first.reason)
         if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):
-            because, more = paused(pause), advice(first.reason if pause.holds else "")
+            because, more = explain_pause(pause), advice_for_reason(first.reason if pause.is_active else "")
         if first.count > 1:
             more = f"The same is true of all {first.count} fires until {show(first.last)}. {more}"
-        return Told(verdict, f"it did not run, because {because}", more)
+        return VerdictText(verdict, f"it did not run, because {because}", more)
     last = Run(executions).last_attempts()
-    verdict = Verdict.RAN if any(execution.state.final for execution in executions) else Verdict.IN_FLIGHT
-    return Told(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", _explain_delay(first))
+    verdict = FireVerdict.RAN if any(execution.state.is_final for execution in executions) else FireVerdict.IN_FLIGHT
+    return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", _explain_delay(first))
 
 
-def _describe_reason(record: Execution, job: Job | None, show: Clock) -> str:
+def _describe_reason(record: Execution, job: Job | None, show: TimeFormatter) -> str:
     """Return why a run waits or did not take place. Other runs are named by their times instead of their ids."""
-    words = why(record, lambda group: f"the run of {show(group)}")
+    words = explain_reason(record, lambda group: f"the run of {show(group)}")
     if record.reason == Reason.CANCELLED and record.ended_by:
-        return f"{person(record.ended_by)} cancelled it while it waited"
+        return f"{user_name(record.ended_by)} cancelled it while it waited"
     if job is None:
         return words
     if record.reason == Reason.NO_TARGET and not record.error:
-        return f"{words} ({tags_of(job)})" if job.tags else "no live node could run it"
+        return f"{words} ({format_tags(job)})" if job.tags else "no live node could run it"
     if record.reason == Reason.OUTSIDE_WINDOW:
         return f"{words} of {format_duration(job.catchup.window)}"
     return words
 
 
-def paused(pause: Pause) -> str:
+def explain_pause(pause: Pause) -> str:
     """Say who paused all scheduling, and why."""
-    has = "has" if pause.holds else "had"
-    return f"{person(pause.by)} {has} paused all scheduling" + (f" ({pause.reason})" if pause.reason else "")
+    has = "has" if pause.is_active else "had"
+    return f"{user_name(pause.by)} {has} paused all scheduling" + (f" ({pause.reason})" if pause.reason else "")
 
 
-def _describe_trigger(execution: Execution, show: Clock) -> str:
+def _describe_trigger(execution: Execution, show: TimeFormatter) -> str:
     """Say what started a run, unless that was the schedule."""
     origin = execution.origin
     if execution.reported:
         return "its host reported that "
     if origin is not None and origin.parents:
         return f"it ran after {_describe_parents(origin.parents, show)}, and "
-    words = _TRIGGER_WORDS[execution.trigger].format(by=person(origin.by if origin is not None else ""))
+    words = _TRIGGER_WORDS[execution.trigger].format(by=user_name(origin.by if origin is not None else ""))
     if execution.trigger is Trigger.BACKFILL:
         words += f" on {show(execution.group)}"
     return f"{words}, and " if words else ""
 
 
-def _describe_parents(runs: Iterable[ParentRun], show: Clock) -> str:
+def _describe_parents(runs: Iterable[ParentRun], show: TimeFormatter) -> str:
     return " and ".join(f"{run.job}, which ended on {show(run.at)}" if run.at else run.job for run in runs)
 
 
@@ -147,8 +151,8 @@ def _describe_results(executions: Sequence[Execution]) -> str:
     for execution in executions:
         more = f" at attempt {execution.attempt}" if execution.attempt > 1 else ""
         if execution.ended_by:
-            more += f" by {person(execution.ended_by)}"
-        elif execution.state.final and (reason := failure(execution)) and not execution.success:
+            more += f" by {user_name(execution.ended_by)}"
+        elif execution.state.is_final and (reason := explain_failure(execution)) and not execution.success:
             more += f" ({reason})"
         nodes.setdefault((_STATE_WORDS[execution.state], more), []).append(execution.node)
     return ", and ".join(f"{result} on {_list_nodes(found)}{more}" for (result, more), found in nodes.items())
@@ -174,35 +178,38 @@ def _explain_delay(first: Execution) -> str:
         (sent - first.decided, waited),
         (first.started - sent, f"{first.node} did not start it earlier"),
     )
-    return f"It started {span(delay)} late, because {reason}."
+    return f"It started {format_span(delay)} late, because {reason}."
 
 
-def tags_of(job: Job) -> str:
+def format_tags(job: Job) -> str:
     return ", ".join(f"{name}={value}" for name, value in job.tags.items())
 
 
 # ---- times without a fire
 
 
-def no_job(edits: Sequence[Edit], at: TimeNs, show: Clock) -> Told:
+def explain_no_job(edits: Sequence[Edit], at: TimeNs, show: TimeFormatter) -> VerdictText:
     """Describe a time at which the job did not exist."""
     deletion = next((edit for edit in reversed(edits) if edit.since <= at), None)
     if deletion is not None:
-        return Told(
-            Verdict.NO_JOB, f"the job did not exist: {person(deletion.by)} had deleted it on {show(deletion.since)}"
+        return VerdictText(
+            FireVerdict.NO_JOB,
+            f"the job did not exist: {user_name(deletion.by)} had deleted it on {show(deletion.since)}",
         )
-    creation = f": {person(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
-    return Told(Verdict.NO_JOB, f"the job did not exist yet{creation}")
+    creation = f": {user_name(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
+    return VerdictText(FireVerdict.NO_JOB, f"the job did not exist yet{creation}")
 
 
-def no_fire(job: Job, edits: Sequence[Edit], start: TimeNs, end: TimeNs, now: TimeNs, show: Clock) -> str:
+def explain_no_fire(
+    job: Job, edits: Sequence[Edit], start: TimeNs, end: TimeNs, now: TimeNs, show: TimeFormatter
+) -> str:
     """Say why a definition has no fire in [start, end). `edits` are the changes of the job up to that time."""
     was = "was" if end <= now else "is"
     if job.removed_from:
         return f"the job {was} disabled, because it was removed from {job.removed_from} on {show(job.since)}"
     if job.disabled:
         return f"the job {was} disabled{_describe_disabling(edits, show)}"
-    if job.waits:
+    if job.awaits_cutover:
         verb = "waited" if end <= now else "wait"
         return f"the job {was} being switched between two schedulers, and its fires {verb} for that"
     return (
@@ -210,10 +217,10 @@ def no_fire(job: Job, edits: Sequence[Edit], start: TimeNs, end: TimeNs, now: Ti
     )
 
 
-def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: Clock) -> str:
+def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: TimeFormatter) -> str:
     """Say when the job runs instead of in [start, end)."""
     if job.dependency is not None:
-        return f"The job has no schedule: it runs after {follows(job.dependency)}"
+        return f"The job has no schedule: it runs after {describe_dependency(job.dependency)}"
     if job.starts_at is not None and end <= job.starts_at:
         return f"The job starts on {show(job.starts_at)}"
     if job.expires_at is not None and start > job.expires_at:
@@ -223,33 +230,33 @@ def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: Clock) -> str:
     if readable_schedule(job) is None:
         return "This server can't read the job's schedule"
     zone = f" in {job.timezone}" if job.timezone else ""
-    return f"The job's schedule is “{description(job)}”{zone}"
+    return f"The job's schedule is “{describe_schedule(job)}”{zone}"
 
 
-def _describe_disabling(edits: Sequence[Edit], show: Clock) -> str:
+def _describe_disabling(edits: Sequence[Edit], show: TimeFormatter) -> str:
     """Say who disabled the job, and when. Returns "" if it never was enabled."""
     by: Edit | None = None
     for edit in reversed(edits):
         if edit.job is None or not edit.job.disabled:
-            return "" if by is None else f": {person(by.by)} disabled it on {show(by.since)}"
+            return "" if by is None else f": {user_name(by.by)} disabled it on {show(by.since)}"
         by = edit
     return ""
 
 
-def _describe_removed_fire(edits: Sequence[Edit], start: TimeNs, end: TimeNs, show: Clock) -> str:
+def _describe_removed_fire(edits: Sequence[Edit], start: TimeNs, end: TimeNs, show: TimeFormatter) -> str:
     """Say which change of the job removed its fire from [start, end), if any did."""
     for number in range(len(edits) - 2, -1, -1):
-        if fire_between(edits[number].job, start - 1, end) is not None:
+        if first_fire_between(edits[number].job, start - 1, end) is not None:
             change = edits[number + 1]
-            changed = f"{person(change.by)} changed the job on {show(change.since)}"
+            changed = f"{user_name(change.by)} changed the job on {show(change.since)}"
             return f". It had a run at this time until {changed}"
     return ""
 
 
-def standing(dependency: Dependency, met: Sequence[ParentRun], show: Clock) -> str:
+def describe_parent_progress(dependency: Dependency, met: Sequence[ParentRun], show: TimeFormatter) -> str:
     """Say which parents have met their condition and which have not; "" if one parent is enough to start the job. `met`
     is sorted oldest first, and each parent's oldest run counts."""
-    if dependency.alone:
+    if dependency.needs_only_one_parent:
         return ""
     done = {run.job: run for run in reversed(met)}
     left = [name for name in dependency.names if name not in done]

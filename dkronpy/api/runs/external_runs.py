@@ -8,55 +8,55 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
-from dkronpy.api.base.client_address import address_of
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import author_of
+from dkronpy.api.base.client_address import client_address
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, Doc, MediaTypes, enum_of
-from dkronpy.api.base.pages import PING, SIGNAL
+from dkronpy.api.base.pages import PING_PATH, PING_SIGNAL_PATH
 from dkronpy.api.base.parameters import InBody, InPath, JobName, PathText
 from dkronpy.api.base.query import integer, matching_text, with_default
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.requests import RunSpec, is_run_id
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.requests import ExternalRunSpec, is_run_id
 from dkronpy.core.model.runs.execution import execution_id
-from dkronpy.core.model.runs.external_runs import Ping
+from dkronpy.core.model.runs.external_runs import RunPing
 
 # ---- PUT /v1/jobs/{job}/records/{id}: hosts report external runs with a token.
 
-MAX_OUTPUT: Final = 16 << 20
+MAX_OUTPUT_BYTES: Final = 16 << 20
 
 
-class RecordedShape(msgspec.Struct, frozen=True):
+class RecordedSchema(msgspec.Struct, frozen=True):
     """The execution as which a reported run is stored."""
 
     job_name: str
     execution: str
 
 
-def _validate_id(_context: Context, _request: web.Request, id: str) -> str:
+def _validate_id(_context: ApiContext, _request: web.Request, id: str) -> str:
     if not is_run_id(id):
-        raise Problem(400, f"{id[:80]!r} can't identify a run: use 1 to 64 letters, digits and '-'")
+        raise HttpError(400, f"{id[:80]!r} can't identify a run: use 1 to 64 letters, digits and '-'")
     return id
 
 
 _ID_IN_PATH: Final = InPath({**STRING, "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z0-9-]+$"}, _validate_id)
 _ExternalId = Annotated[str, _ID_IN_PATH, Doc("The id that the host gives to the run. It must be unique for the job.")]
 _EXAMPLE = {"host": "db1", "started_at": "2026-12-20T02:30:00Z", "finished_at": "2026-12-20T02:31:12Z", "exit_code": 0}
-_ReportBody = Annotated[RunSpec, InBody(required=True, adjust={"": {"example": _EXAMPLE}})]
+_ReportBody = Annotated[ExternalRunSpec, InBody(required=True, adjust={"": {"example": _EXAMPLE}})]
 _Offset = Annotated[int, with_default(integer(), 0)]
-_read_output: Final = partial(read_body, max_bytes=MAX_OUTPUT)
+_read_output: Final = partial(read_body, max_bytes=MAX_OUTPUT_BYTES)
 _Output = Annotated[bytes, InBody({**STRING, "format": "binary"}, _read_output, media_type="application/octet-stream")]
 
 
-class RecordRoutes(ContextResource, tag="executions"):
-    @route("PUT /v1/jobs/{job}/records/{id}", Need.RUN, errors=[409, 503, 507])
+class ExternalRunRoutes(ContextResource, tag="executions"):
+    @route("PUT /v1/jobs/{job}/records/{id}", Permission.RUN, errors=[409, 503, 507])
     async def put_record(
         self, request: web.Request, name: JobName, id: _ExternalId, spec: _ReportBody
-    ) -> RecordedShape:
+    ) -> RecordedSchema:
         """Report a run of a job that runs elsewhere.
 
         The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may
@@ -72,14 +72,14 @@ class RecordRoutes(ContextResource, tag="executions"):
         command: Its command line. The first 1000 characters are kept.
         now: The host's time when it sends the request. The server uses it to correct the other times.
         200: The report is stored. `execution` is the id of the run's execution."""
-        key = await self._catalog.external_runs.put(name, id, spec, by=by(request))
-        self._auditor.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
+        key = await self._catalog.external_runs.put(name, id, spec, by=author_of(request))
+        self._auditor.record(author_of(request), AuditAction.REPORTED, ObjectKind.RUN, name)
         return _describe_execution(key)
 
-    @route("PUT /v1/jobs/{job}/records/{id}/output", Need.RUN, errors=[409, 503, 507])
+    @route("PUT /v1/jobs/{job}/records/{id}/output", Permission.RUN, errors=[409, 503, 507])
     async def put_record_output(
         self, request: web.Request, name: JobName, id: _ExternalId, offset: _Offset, data: _Output
-    ) -> RecordedShape:
+    ) -> RecordedSchema:
         """Store part of the output of a run that was reported, or will be.
 
         offset: The place of the body's first byte in the output.
@@ -88,16 +88,16 @@ class RecordRoutes(ContextResource, tag="executions"):
         return _describe_execution(await self._catalog.external_runs.put_output(name, id, offset, data))
 
 
-def _describe_execution(key: Key) -> RecordedShape:
+def _describe_execution(key: ExecutionKey) -> RecordedSchema:
     job, group, attempt, node = key
-    return RecordedShape(job, execution_id(group, attempt, node))
+    return RecordedSchema(job, execution_id(group, attempt, node))
 
 
 # ---- /v1/ping/KEY: external runs report their start and end with simple requests, like the pings of Healthchecks.io.
 #
 # The key replaces a token, and identifies one job. It is part of the path, which is never logged.
 
-MAX_PING_OUTPUT: Final = 100_000
+MAX_PING_OUTPUT_BYTES: Final = 100_000
 """How many bytes at the end of a request's body are kept."""
 _RID_SCHEMA: Final = {**STRING, "maxLength": 59, "pattern": "^[A-Za-z0-9-]*$"}
 _Rid = Annotated[str, matching_text("[A-Za-z0-9-]{0,59}", "must have at most 59 letters, digits and '-'", _RID_SCHEMA)]
@@ -105,7 +105,7 @@ _Signal = Annotated[str, InPath({**STRING, "pattern": "^(start|fail|log|[0-9]{1,
 _PRIVATE_HEADERS: Final = {"Cache-Control": "no-store"}
 
 
-class PingUrlShape(msgspec.Struct, frozen=True):
+class PingUrlSchema(msgspec.Struct, frozen=True):
     """Where hosts report the runs of a job."""
 
     job_name: str
@@ -116,29 +116,29 @@ class PingUrlShape(msgspec.Struct, frozen=True):
 
 
 class PingRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/jobs/{job}/ping", Need.EDIT, errors=[409, 503, 507])
-    async def ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlShape]:
+    @route("GET /v1/jobs/{job}/ping", Permission.EDIT, errors=[409, 503, 507])
+    async def ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlSchema]:
         """The URL at which the runs of a job that runs elsewhere can be reported without a token.
 
         The first request creates it. Needs a token with the scope `write`."""
         response = await self._respond_with_url(request, name, renew=False)
-        self._auditor.note(by(request), Action.READ, ObjectKind.PING, name)
+        self._auditor.record(author_of(request), AuditAction.READ, ObjectKind.PING, name)
         return response
 
-    @route("POST /v1/jobs/{job}/ping", Need.EDIT, errors=[409, 503, 507])
-    async def renew_ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlShape]:
+    @route("POST /v1/jobs/{job}/ping", Permission.EDIT, errors=[409, 503, 507])
+    async def renew_ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlSchema]:
         """Replace the URL by a new one. The old one no longer works."""
         return await self._respond_with_url(request, name, renew=True)
 
-    async def _respond_with_url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlShape]:
-        path = f"/v1/ping/{await self._catalog.pings.key(name, by=by(request), renew=renew)}"
+    async def _respond_with_url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlSchema]:
+        path = f"/v1/ping/{await self._catalog.pings.ensure_key(name, by=author_of(request), renew=renew)}"
         public = self._settings().public_url
-        return answer(request, PingUrlShape(name, path, public and public + path), headers=_PRIVATE_HEADERS)
+        return respond(request, PingUrlSchema(name, path, public and public + path), headers=_PRIVATE_HEADERS)
 
-    @route(f"GET {PING}", Need.NOTHING, errors=[409, 503, 507])
-    @route(f"POST {PING}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingWithOutput")
-    @route(f"GET {SIGNAL}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingSignal")
-    @route(f"POST {SIGNAL}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingSignalWithOutput")
+    @route(f"GET {PING_PATH}", Permission.NOTHING, errors=[409, 503, 507])
+    @route(f"POST {PING_PATH}", Permission.NOTHING, errors=[409, 503, 507], operation_id="pingWithOutput")
+    @route(f"GET {PING_SIGNAL_PATH}", Permission.NOTHING, errors=[409, 503, 507], operation_id="pingSignal")
+    @route(f"POST {PING_SIGNAL_PATH}", Permission.NOTHING, errors=[409, 503, 507], operation_id="pingSignalWithOutput")
     async def ping(
         self, request: web.Request, key: PathText, rid: _Rid, body: _PingBody, signal: _Signal = "0"
     ) -> Annotated[web.Response, MediaTypes({"text/plain": enum_of("OK")})]:
@@ -150,7 +150,7 @@ class PingRoutes(ContextResource, tag="executions"):
         body: Output of the run. The last 100,000 bytes are kept.
         200: The ping is stored."""
         output, size = body
-        host = address_of(request, self._settings()) or "unknown"
+        host = client_address(request, self._settings()) or "unknown"
         match signal:
             case "start" | "log":
                 ends, code = False, None
@@ -159,9 +159,9 @@ class PingRoutes(ContextResource, tag="executions"):
             case _ if signal.isascii() and signal.isdigit() and len(signal) < 4 and int(signal) < 256:
                 ends, code = True, int(signal)
             case _:
-                raise Problem(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
+                raise HttpError(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
         await self._catalog.pings.ping(
-            key, rid, lambda now: Ping(now, host, signal == "start", ends, code, size), output
+            key, rid, lambda now: RunPing(now, host, signal == "start", ends, code, size), output
         )
         return web.Response(text="OK", headers=_PRIVATE_HEADERS)
 
@@ -172,7 +172,7 @@ async def _read_body_tail(request: web.Request) -> tuple[bytes, int]:
     async for data in request.content.iter_any():
         size += len(data)
         tail += data
-        del tail[:-MAX_PING_OUTPUT]
+        del tail[:-MAX_PING_OUTPUT_BYTES]
     return bytes(tail), size
 
 

@@ -10,25 +10,25 @@ from aiohttp import web
 
 from dkronpy.api.base.parameters import ExistingJob
 from dkronpy.api.base.query import Alias, JobNames, integer
-from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.responses import JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
-from dkronpy.cluster.leader.maintenance import retention_of
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
+from dkronpy.api.base.schemas import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
+from dkronpy.cluster.leader.maintenance import default_retention
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
 from dkronpy.core.model.runs.execution import Execution, Reason
 from dkronpy.core.values.units import MILLISECOND, TimeNs
-from dkronpy.storage.catalog.job_names import job_name
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.catalog.job_names import resolve_job_name
+from dkronpy.storage.history.contract import ExecutionQuery
 
 # ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
 
-MAX_RECENT: Final = 50
+MAX_RECENT_RUNS: Final = 50
 MAX_RUNS: Final = 5000
 _MAX_CONCURRENT_QUERIES: Final = 8
 
 
-class TickShape(msgspec.Struct, frozen=True, gc=False):
+class TickSchema(msgspec.Struct, frozen=True, gc=False):
     """An execution as a mark in a chart."""
 
     id: str
@@ -39,7 +39,7 @@ class TickShape(msgspec.Struct, frozen=True, gc=False):
     """How long it ran; null if it did not run, or still does."""
 
 
-class HistoryColumnsShape(msgspec.Struct, frozen=True):
+class HistoryColumnsSchema(msgspec.Struct, frozen=True):
     """A job's executions as columns. Times are in ms since 1970; null means never."""
 
     more: bool
@@ -58,48 +58,48 @@ class HistoryColumnsShape(msgspec.Struct, frozen=True):
 
 
 class HistoryRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/recent", Need.VIEW, errors=[503])
+    @route("GET /v1/recent", Permission.VIEW, errors=[503])
     async def recent(
         self,
         request: web.Request,
         names: Annotated[JobNames, Alias("job")],
-        limit: Annotated[int, integer(1, MAX_RECENT)] = 15,
-    ) -> dict[str, list[TickShape]]:
+        limit: Annotated[int, integer(1, MAX_RECENT_RUNS)] = 15,
+    ) -> dict[str, list[TickSchema]]:
         """The latest executions of several jobs, in a compact form.
 
         limit: Runs of each job.
         200: By job, newest first."""
         semaphore, visibility = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES), self._context.visibility(request)
 
-        async def ticks(name: str) -> list[TickShape]:
-            job = job_name(self._mirror, name)
+        async def ticks(name: str) -> list[TickSchema]:
+            job = resolve_job_name(self._mirror, name)
             if not visibility.sees(job):
                 return []
             async with semaphore:
-                executions, _ = await self._context.executions.page(Query(job=job), limit=limit)
+                executions, _ = await self._context.executions.page(ExecutionQuery(job=job), limit=limit)
             return [_to_tick(execution) for execution in executions]
 
         executions = await asyncio.gather(*(ticks(name) for name in names))
         return dict(zip(names, executions, strict=True))
 
-    @route("GET /v1/jobs/{job}/history", Need.VIEW, errors=[503])
+    @route("GET /v1/jobs/{job}/history", Permission.VIEW, errors=[503])
     async def history(
         self, request: web.Request, stored: ExistingJob, limit: Annotated[int, integer(1, MAX_RUNS)] = 2000
-    ) -> JsonResponse[HistoryColumnsShape]:
+    ) -> JsonResponse[HistoryColumnsSchema]:
         """The newest executions of a job as compact columns of equal length, newest first."""
         name = stored.value.name
-        executions, complete = await self._context.executions.newest(Query(job=name), limit)
+        executions, complete = await self._context.executions.newest(ExecutionQuery(job=name), limit)
         counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
-        response = answer(request, _to_columns(counted, more=not complete))
+        response = respond(request, _to_columns(counted, more=not complete))
         response.enable_compression()
         return response
 
 
-def _to_tick(execution: Execution) -> TickShape:
+def _to_tick(execution: Execution) -> TickSchema:
     seconds = None
     if execution.started is not None and execution.finished is not None:
         seconds = (execution.finished - execution.started) / 1e9
-    return TickShape(
+    return TickSchema(
         id=execution.id,
         state=execution.state,
         at=time_or_null(execution.started or execution.fire or execution.group),
@@ -107,8 +107,8 @@ def _to_tick(execution: Execution) -> TickShape:
     )
 
 
-def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsShape:
-    return HistoryColumnsShape(
+def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsSchema:
+    return HistoryColumnsSchema(
         more=more,
         id=[e.id for e in executions],
         state=[e.state for e in executions],
@@ -129,7 +129,7 @@ def _to_milliseconds(ns: TimeNs | None) -> int | None:
 # ---- GET /v1/retention: how much the history keeps.
 
 
-class RetentionShape(msgspec.Struct, frozen=True):
+class RetentionSchema(msgspec.Struct, frozen=True):
     """How much the history keeps of each job. `null` means no limit."""
 
     count: int | None
@@ -151,17 +151,17 @@ class RetentionShape(msgspec.Struct, frozen=True):
 
 
 class RetentionRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/retention", Need.VIEW)
-    async def retention(self, request: web.Request) -> RetentionShape:
+    @route("GET /v1/retention", Permission.VIEW)
+    async def retention(self, request: web.Request) -> RetentionSchema:
         """How much the history keeps of each job, unless the job has limits of its own."""
-        retention, history = retention_of(self._settings()), self._services.history
-        shape = RetentionShape(
-            count=_limit_or_null(retention.count, MOST_RUNS),
+        retention, history = default_retention(self._settings()), self._services.history
+        shape = RetentionSchema(
+            count=_limit_or_null(retention.count, UNLIMITED_RUNS),
             age=seconds_or_null(retention.age),
             size=retention.size,
             failed_count=retention.failed_count,
             failed_age=seconds_or_null(retention.failed_age),
-            output=_limit_or_null(retention.output, NO_LIMIT),
+            output=_limit_or_null(retention.output, UNLIMITED_AGE_OR_SIZE),
             max_runs=history.max_runs,
             max_output=history.max_output,
         )

@@ -9,39 +9,39 @@ from typing import Annotated, Any, Final, cast
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, InBody, WritableJob
 from dkronpy.api.base.query import SwitchFlag
 from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import invalid, retry_later
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.job_names import deleted_until
 
-MAX_IMPORT: Final = 16 << 20
+MAX_IMPORT_BYTES: Final = 16 << 20
 MAX_IMPORT_ERRORS: Final = 100
-COUNT_WAIT: Final = 30.0
+COUNT_TIMEOUT_SECONDS: Final = 30.0
 """How long the leader may take to add the executions to the job's counters."""
-_read_executions: Final = partial(read_body, max_bytes=MAX_IMPORT)
+_read_executions: Final = partial(read_body, max_bytes=MAX_IMPORT_BYTES)
 _ImportBody = Annotated[bytes, InBody(array_of(schema_ref("FinishedExecution")), _read_executions, required=True)]
 
 
-class ImportedShape(msgspec.Struct, frozen=True):
+class ImportedSchema(msgspec.Struct, frozen=True):
     """How many executions were stored."""
 
     stored: Annotated[int, msgspec.Meta(ge=0)]
 
 
 class ImportRoutes(ContextResource, tag="executions"):
-    @route("POST /v1/jobs/{job}/executions", Need.EDIT, errors=[409, 503, 507])
+    @route("POST /v1/jobs/{job}/executions", Permission.EDIT, errors=[409, 503, 507])
     async def add_executions(
         self, request: web.Request, job: WritableJob, body: DeferredBody[_ImportBody], count: SwitchFlag
-    ) -> ImportedShape:
+    ) -> ImportedSchema:
         """Add finished executions from another system to the job's history. If one execution is invalid, none is
         written. Writing them again changes nothing.
 
@@ -52,17 +52,17 @@ class ImportRoutes(ContextResource, tag="executions"):
             raise retry_later(f"the history of job {name!r} is being deleted: try again", status=409)
         executions, chunks = self._parse_executions(decode(await body()), name)
         await self._services.history.write(executions, chunks)
-        self._auditor.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
+        self._auditor.record(author_of(request), AuditAction.IMPORTED, ObjectKind.RUN, name)
         if count:
             try:
-                async with asyncio.timeout(COUNT_WAIT):
-                    await self._catalog.requests.count(name, executions)
+                async with asyncio.timeout(COUNT_TIMEOUT_SECONDS):
+                    await self._catalog.requests.count_imported(name, executions)
             except TimeoutError:
                 raise retry_later(
                     "the executions are stored, but no server leads and counts them: add them again, and each is "
                     "counted once"
                 ) from None
-        return ImportedShape(len(executions))
+        return ImportedSchema(len(executions))
 
     def _parse_executions(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
         if not isinstance(data, list):

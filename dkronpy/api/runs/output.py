@@ -16,16 +16,16 @@ from dkronpy.api.base.parameters import Deferred, JobName
 from dkronpy.api.base.query import Alias, SwitchFlag, integer, with_default
 from dkronpy.api.base.responses import encode
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import execution_shape
-from dkronpy.api.base.streams import Stream, sent_event
-from dkronpy.api.runs.executions import ExecutionId, found_execution
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.api.base.schemas import describe_execution
+from dkronpy.api.base.streams import SseStream, encode_event
+from dkronpy.api.runs.executions import ExecutionId, require_execution
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, execution_id
 from dkronpy.core.model.runs.output_marks import OutputMarks
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.storage.catalog.mirror import Change
+from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 
 log = logging.getLogger(__name__)
@@ -45,7 +45,9 @@ _OutputResponse = Annotated[
 
 
 class OutputRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/jobs/{job}/executions/{execution}/output", Need.OUTPUT, errors=[503], headers=[_LAST_EVENT_ID])
+    @route(
+        "GET /v1/jobs/{job}/executions/{execution}/output", Permission.OUTPUT, errors=[503], headers=[_LAST_EVENT_ID]
+    )
     async def get_output(
         self,
         request: web.Request,
@@ -65,7 +67,7 @@ class OutputRoutes(ContextResource, tag="executions"):
             counts all lines, also those that are no longer stored. A mark says when a line began. The lines up to the
             next mark began less than `precision_seconds` later.
         200: The stored output from the offset up to the first byte that is missing."""
-        execution = await found_execution(self._context, name, id)
+        execution = await require_execution(self._context, name, id)
         key = execution.key
         offset = start()
         if follow and request.method == "GET":
@@ -73,10 +75,10 @@ class OutputRoutes(ContextResource, tag="executions"):
             if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
                 offset = int(resumed)
             return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
-        await self._context.executions.settled([execution])
+        await self._context.executions.wait_for_output([execution])
         return await self._send_stored(request, key, offset)
 
-    async def _send_stored(self, request: web.Request, key: Key, offset: int) -> web.StreamResponse:
+    async def _send_stored(self, request: web.Request, key: ExecutionKey, offset: int) -> web.StreamResponse:
         """Return the stored output from the offset up to the first gap, byte for byte. A long one is sent in parts."""
         chunk = await self._read(key, offset)
         end = chunk.start + len(chunk.data)
@@ -105,7 +107,7 @@ class OutputRoutes(ContextResource, tag="executions"):
                 request.transport.abort()
         return response
 
-    async def _follow(self, stream: Stream, key: Key, offset: int, *, times: bool) -> None:
+    async def _follow(self, stream: SseStream, key: ExecutionKey, offset: int, *, times: bool) -> None:
         """Send the output in order, without gaps or repeats, then the record of the finished execution.
 
         An event's id is the offset at which to resume. An incomplete character is held back until its other bytes
@@ -118,7 +120,7 @@ class OutputRoutes(ContextResource, tag="executions"):
             alive = True
             while alive:
                 execution = await self._context.executions.get(key)
-                has_ended = execution is None or execution.state.final
+                has_ended = execution is None or execution.state.is_final
                 before = offset
                 while (chunk := await self._read(key, offset)).data:
                     # After a gap in the output, the bytes of an incomplete character are useless.
@@ -135,19 +137,19 @@ class OutputRoutes(ContextResource, tag="executions"):
                     undecoded = len(decoder.getstate()[0])
                     await self._send(stream, offset - undecoded, decoder.decode(b"", final=True), offset)
                     if times and execution is not None and execution.output_marks and offset == execution.output_size:
-                        await stream.write(sent_event("times", _encode_times(execution), str(offset)))
-                    record = None if execution is None else execution_shape(execution, None, with_output=False)
-                    await stream.write(sent_event("end", encode(record), str(offset)))
+                        await stream.write(encode_event("times", _encode_times(execution), str(offset)))
+                    record = None if execution is None else describe_execution(execution, None, with_output=False)
+                    await stream.write(encode_event("end", encode(record), str(offset)))
                     return
                 alive = await stream.wait(changed)
 
     @contextmanager
-    def _watch_execution(self, key: Key) -> Generator[asyncio.Event]:
+    def _watch_execution(self, key: ExecutionKey) -> Generator[asyncio.Event]:
         """Yield an event that is set whenever the execution's output or record changes."""
         job, group, attempt, node = key
         id = execution_id(group, attempt, node)
 
-        def listen(changes: Sequence[Change]) -> None:
+        def listen(changes: Sequence[RecordChange]) -> None:
             if any(change.kind == "runs" and change.name == job and change.key == id for change in changes):
                 changed.set()
 
@@ -159,16 +161,16 @@ class OutputRoutes(ContextResource, tag="executions"):
                 unsubscribe()
 
     @staticmethod
-    async def _send(stream: Stream, offset: int, text: str, next_offset: int) -> None:
+    async def _send(stream: SseStream, offset: int, text: str, next_offset: int) -> None:
         if text:
-            await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(next_offset)))
+            await stream.write(encode_event("output", encode({"offset": offset, "data": text}), str(next_offset)))
 
-    async def _read(self, key: Key, offset: int) -> StoredOutput:
-        return await self._services.history.output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
+    async def _read(self, key: ExecutionKey, offset: int) -> StoredOutput:
+        return await self._services.history.read_output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
 
 
 def _encode_times(execution: Execution) -> bytes:
     """Return the data of the event `times`."""
     decoded = OutputMarks.decode(execution.output_marks)
-    marks = [{"line": line, "time": rfc3339(second * SECOND)} for line, second in decoded.marks]
+    marks = [{"line": line, "time": format_rfc3339(second * SECOND)} for line, second in decoded.marks]
     return encode({"lines": decoded.lines, "precision_seconds": decoded.step, "marks": marks})

@@ -10,18 +10,18 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import Doc, schema_ref
 from dkronpy.api.base.parameters import Deferred, InPath, JobName
-from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer
+from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import ExecutionShape, Int64, RawObject, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.executions import MAX_RUN_ID, LastLineFlag, OutputSizeLimit, output_tail, shapes_with_output
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
+from dkronpy.api.runs.executions import MAX_RUN_ID, LastLineFlag, OutputSizeLimit, describe_with_output, output_tail
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 
 _RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
 
@@ -35,7 +35,7 @@ def _parse_run_id(text: str) -> int:
 # ---- GET /v1/jobs/{job}/runs/{run}: a run, from the moment it is triggered until its history is deleted.
 
 
-class Progress(StrEnum):
+class RunProgress(StrEnum):
     """How far a run has come."""
 
     WAITING = "waiting"
@@ -45,21 +45,21 @@ class Progress(StrEnum):
     """All its nodes are done, and no retry is left."""
 
 
-class RunResultShape(msgspec.Struct, frozen=True):
+class RunResultSchema(msgspec.Struct, frozen=True):
     """A run and its executions."""
 
     job_name: str
     group: Int64
     run_id: RunId
-    state: Progress
+    state: RunProgress
     """`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left."""
     success: bool
     """Whether the run has ended and every node succeeded."""
-    executions: list[ExecutionShape]
+    executions: list[ExecutionSchema]
 
 
 class RunRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/jobs/{job}/runs/{run}", Need.VIEW, errors=[503])
+    @route("GET /v1/jobs/{job}/runs/{run}", Permission.VIEW, errors=[503])
     async def get_run(
         self,
         request: web.Request,
@@ -67,7 +67,7 @@ class RunRoutes(ContextResource, tag="executions"):
         id: _RunInPath,
         limit: Deferred[OutputSizeLimit],
         last_line: LastLineFlag,
-    ) -> RunResultShape:
+    ) -> RunResultSchema:
         """How far a run has come, and its executions. Every run is found from the moment it is triggered.
 
         An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used
@@ -75,36 +75,38 @@ class RunRoutes(ContextResource, tag="executions"):
         group = _parse_run_id(id)
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
-            await self._catalog.requests.reached(name, group)
+            await self._catalog.requests.wait_for_run(name, group)
             found = await self._find(name, group)
         if found is None:
-            raise Problem(404, f"job {name[:80]!r} has no run {id[:40]!r}")
+            raise HttpError(404, f"job {name[:80]!r} has no run {id[:40]!r}")
         tail = output_tail(limit(), len(found))
-        executions = await shapes_with_output(self._context, request, found, tail, last_line)
+        executions = await describe_with_output(self._context, request, found, tail, last_line)
         run = Run(found) if found else None
-        return RunResultShape(name, group, str(group), _progress_of(run), run is not None and run.succeeded, executions)
+        return RunResultSchema(
+            name, group, str(group), _progress_of(run), run is not None and run.succeeded, executions
+        )
 
     async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
         if (name, group) in self._mirror.triggers:
             return ()
-        executions, _ = await self._context.executions.newest(Query(job=name, group=group))
+        executions, _ = await self._context.executions.newest(ExecutionQuery(job=name, group=group))
         return executions or None
 
 
-def _progress_of(run: Run | None) -> Progress:
+def _progress_of(run: Run | None) -> RunProgress:
     if run is None or run.placeholder is not None:
-        return Progress.WAITING
-    return Progress.ENDED if run.complete else Progress.RUNNING
+        return RunProgress.WAITING
+    return RunProgress.ENDED if run.is_complete else RunProgress.RUNNING
 
 
 # ---- /v1/triggers and /v1/jobs/{job}/triggers: list and cancel triggers whose runs have not started.
 
-CANCEL_WAIT: Final = 5.0
+CANCEL_TIMEOUT_SECONDS: Final = 5.0
 """If the leader takes longer to cancel the trigger, the response is 202."""
 
 
-class TriggerShape(msgspec.Struct, frozen=True):
+class TriggerSchema(msgspec.Struct, frozen=True):
     """A trigger whose run has not started."""
 
     job_name: str
@@ -124,54 +126,54 @@ class TriggerShape(msgspec.Struct, frozen=True):
 
 
 class TriggerRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/triggers", Need.VIEW)
-    async def triggers(self, request: web.Request) -> CountedList[TriggerShape]:
+    @route("GET /v1/triggers", Permission.VIEW)
+    async def triggers(self, request: web.Request) -> CountedList[TriggerSchema]:
         """The triggers of all jobs whose runs have not started, the earliest first."""
         return self._list(request, self._context.visibility(request).jobs)
 
-    @route("GET /v1/jobs/{job}/triggers", Need.VIEW)
-    async def job_triggers(self, request: web.Request, name: JobName) -> CountedList[TriggerShape]:
+    @route("GET /v1/jobs/{job}/triggers", Permission.VIEW)
+    async def job_triggers(self, request: web.Request, name: JobName) -> CountedList[TriggerSchema]:
         """A job's triggers whose runs have not started, the earliest first."""
-        self._context.job(name)
+        self._context.require_job(name)
         return self._list(request, [name])
 
-    @route("DELETE /v1/jobs/{job}/triggers/{group}", Need.RUN, errors=[409, 503, 507])
-    async def cancel_trigger(self, request: web.Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerShape]:
+    @route("DELETE /v1/jobs/{job}/triggers/{group}", Permission.RUN, errors=[409, 503, 507])
+    async def cancel_trigger(self, request: web.Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerSchema]:
         """Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
 
         200: The cancelled trigger.
         202: The leader has not cancelled it yet."""
-        self._context.job(name)
+        self._context.require_job(name)
         group = _parse_run_id(id)
         trigger = self._mirror.triggers.get((name, group))
         if trigger is None:
-            raise Problem(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
+            raise HttpError(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
         shape = _describe_trigger(name, group, trigger.value)
         # A run that never got a node is recorded as attempt 0 without a node's name.
         key = (name, group, 0, "")
-        await self._catalog.requests.cancel(name, group, by=by(request))
+        await self._catalog.requests.cancel(name, group, by=author_of(request))
         try:
-            async with asyncio.timeout(CANCEL_WAIT):
-                await self._mirror.without(self._mirror.keys.kill, key)
+            async with asyncio.timeout(CANCEL_TIMEOUT_SECONDS):
+                await self._mirror.wait_until_absent(self._mirror.keys.kill, key)
         except TimeoutError:
-            return answer(request, shape, status=202)
+            return respond(request, shape, status=202)
         ended = await self._context.executions.get(key)
         if ended is None or ended.reason != Reason.CANCELLED:
-            raise Problem(409, "the run started before it could be cancelled: see the job's executions")
-        return answer(request, shape)
+            raise HttpError(409, "the run started before it could be cancelled: see the job's executions")
+        return respond(request, shape)
 
-    def _list(self, request: web.Request, names: Iterable[str]) -> CountedList[TriggerShape]:
+    def _list(self, request: web.Request, names: Iterable[str]) -> CountedList[TriggerSchema]:
         jobs = {name: self._mirror.jobs[name].value for name in names}
         waiting = [
             _describe_trigger(name, group, stored.value)
             for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
             if name in jobs and stored.value.since >= jobs[name].created
         ]
-        return answer(request, waiting, headers={"X-Total-Count": str(len(waiting))})
+        return respond(request, waiting, headers={"X-Total-Count": str(len(waiting))})
 
 
-def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerShape:
-    return TriggerShape(
+def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSchema:
+    return TriggerSchema(
         job_name=name,
         group=group,
         run_id=str(group),
@@ -181,6 +183,6 @@ def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSh
         trigger_description=record.description,
         trigger_data=msgspec.Raw(record.data.encode()) if record.data else None,
         triggered_by=record.by,
-        triggered_at=time_or_null(record.since),
+        triggered_at=time_or_null(record.requested_at),
         env=record.env,
     )

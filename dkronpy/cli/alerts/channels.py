@@ -11,41 +11,45 @@ from argparse import ArgumentParser, ArgumentTypeError, BooleanOptionalAction, N
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.alerts.silences import add_silencing
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.files import display_name, read_argument
-from dkronpy.cli.base.output import Column, Field, Format, Listing, pairs
+from dkronpy.cli.alerts.silences import add_silence_commands
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.files import display_name, read_input_file
+from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs
 from dkronpy.cli.base.parser import (
     Subcommands,
     add_command,
-    add_escalation,
+    add_escalation_options,
     add_group,
-    add_pairs,
+    add_pair_option,
     add_repeatable,
-    count,
-    pair,
+    parse_count,
+    parse_pair,
 )
-from dkronpy.cli.base.terminal import show_blackout, show_escalation, show_time
+from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_time
 from dkronpy.client import NotFound, Unavailable
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 
 if TYPE_CHECKING:
     from dkronpy.client import Channel
     from dkronpy.features.alerts.model.channel_kinds import ChannelInput
 
-_INPUTS_BY_FIELD: Final = {input.path: (name, input) for name, kind in KINDS.items() for input in kind.inputs}
+_INPUTS_BY_FIELD: Final = {input.path: (name, input) for name, kind in CHANNEL_KINDS.items() for input in kind.inputs}
 """The inputs of all kinds of channels, each with the name of its kind, by the dotted path of the field that it sets."""
 _COMMON_FIELDS: Final = ("description", "default", "cluster", "receives", "quiet", "limit")
 """The fields that every kind of channel has. Each is set by the option of the same name."""
 _PARSING_BY_INPUT_TYPE: Final[dict[str, tuple[str, dict[str, Any]]]] = {
-    "number": ("", {"type": count}),
+    "number": ("", {"type": parse_count}),
     "items": ("repeatable", {"action": "append"}),
     "lines": ("may be @FILE", {}),
     "pairs": ("replaces all others; @FILE has one a line; repeatable", {"action": "append"}),
-    "options": ("a secret one may be @FILE or -; repeatable", {"action": "append", "type": pair}),
+    "options": ("a secret one may be @FILE or -; repeatable", {"action": "append", "type": parse_pair}),
 }
 """For each type of input: a remark for the option's help, and further arguments for `add_argument`."""
-_INPUT_FORMATTERS: Final[dict[str, Callable[[Any], str]]] = {"items": ", ".join, "pairs": pairs, "options": pairs}
+_INPUT_FORMATTERS: Final[dict[str, Callable[[Any], str]]] = {
+    "items": ", ".join,
+    "pairs": format_pairs,
+    "options": format_pairs,
+}
 _RECEIVES_LABELS: Final = {"urgent": "urgent jobs and alarms", "all": "all jobs and the cluster"}
 _RULE_FIELDS: Final = {"job": "jobs", "tag": "tags", "metadata": "metadata", "group": "groups", "owner": "owner"}
 """Maps options to the fields of a rule, which selects the jobs that a channel is notified about."""
@@ -56,7 +60,7 @@ _CLEARABLE_FIELDS: Final[dict[str, tuple[str, Any]]] = {
     "escalate": ("escalate", None),
     **{
         input.path.rpartition(".")[2]: (input.path, {} if input.type == "pairs" else "")
-        for kind in KINDS.values()
+        for kind in CHANNEL_KINDS.values()
         for input in kind.inputs[1:]
         if input.secret
     },
@@ -90,7 +94,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_channel,
         "create or change a channel",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=[
             "dkron channel set ops --slack @slack.url --default",
             "dkron channel set pager --pagerduty @pagerduty.key --receives urgent",
@@ -105,12 +109,12 @@ def add_commands(commands: Subcommands) -> None:
     test = add_command(group, "test", test_channel, "send a test message to a channel")
     for command in (show, change, delete, test):
         command.add_argument("channel", metavar="CHANNEL")
-    add_silencing(group, "channel")
+    add_silence_commands(group, "channel")
 
 
 def _add_set_options(change: ArgumentParser) -> None:
     targets = change.add_argument_group("where to").add_mutually_exclusive_group()
-    for kind in KINDS.values():
+    for kind in CHANNEL_KINDS.values():
         _add_input(targets, kind.inputs[0], kind.notice)
         group = change.add_argument_group(f"with {kind.inputs[0].flag}")
         for input in kind.inputs[1:]:
@@ -126,8 +130,8 @@ def _add_set_options(change: ArgumentParser) -> None:
     )
     jobs.add_argument("--cluster", action=BooleanOptionalAction, help="faults of the cluster")
     add_repeatable(jobs, "--job", "JOB", "this job; * stands for any text")
-    add_pairs(jobs, "--tag", "jobs with this tag")
-    add_pairs(jobs, "--metadata", "jobs with this metadata")
+    add_pair_option(jobs, "--tag", "jobs with this tag")
+    add_pair_option(jobs, "--metadata", "jobs with this metadata")
     add_repeatable(jobs, "--group", "GROUP", "jobs of this concurrency group")
     jobs.add_argument("--owner", metavar="OWNER", help="jobs of this owner")
     timing = change.add_argument_group("when")
@@ -137,12 +141,15 @@ def _add_set_options(change: ArgumentParser) -> None:
         "[DAYS] FROM-TO [ZONE]",
         "when all but urgent messages wait for a digest, such as 22:00-07:00 or 'Sat,Sun 00:00-24:00 Asia/Tokyo' "
         "(default zone: servers')",
-        type=quiet_time,
+        type=parse_quiet_time,
     )
     timing.add_argument(
-        "--limit", type=count, metavar="NUMBER", help="the most messages in an hour for each owner, besides urgent ones"
+        "--limit",
+        type=parse_count,
+        metavar="NUMBER",
+        help="the most messages in an hour for each owner, besides urgent ones",
     )
-    add_escalation(timing)
+    add_escalation_options(timing)
     change.add_argument("--description", metavar="TEXT")
     change.add_argument("--clear", action="append", default=[], choices=[*_CLEARABLE_FIELDS], help="repeatable")
 
@@ -166,7 +173,7 @@ def _add_input(group: _ActionsContainer, input: ChannelInput, notice: str = "") 
     )
 
 
-def quiet_time(text: str) -> dict[str, str]:
+def parse_quiet_time(text: str) -> dict[str, str]:
     """Convert a period such as `Mon-Fri 22:00-07:00 Europe/Berlin` to a cron schedule with a duration."""
     if match := _QUIET_PATTERN.fullmatch(re.sub(r", +", ",", text.strip())):
         days, *times, zone = match.groups()
@@ -182,12 +189,12 @@ def quiet_time(text: str) -> dict[str, str]:
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("TYPE", "type"),
         Column("TARGET", "target"),
         Column("MESSAGES ABOUT", lambda channel: _describe_subscriptions(channel)),
-        Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", rank=1, style="red"),
-        Column("DESCRIPTION", "description", rank=2),
+        Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", drop_rank=1, style="red"),
+        Column("DESCRIPTION", "description", drop_rank=2),
     ),
     (
         "name", "type", "target", "default", "cluster", "rules", "quiet", "limit", "fault", "description", "unused",
@@ -196,16 +203,16 @@ _LISTING = Listing(
 )  # fmt: skip
 
 
-def list_channels(context: Context, _arguments: Namespace) -> None:
+def list_channels(context: CommandContext, _arguments: Namespace) -> None:
     channels = context.client.channels()
     empty = "No channels. Create one: dkron channel set ops --slack URL --default (--help has mail and other services)"
-    context.output.rows(channels, _LISTING, empty)
-    if context.output.form is Format.PRETTY:
+    context.output.print_rows(channels, _LISTING, empty)
+    if context.output.format is OutputFormat.PRETTY:
         for channel in channels:
             _print_warnings(context, channel)
 
 
-def _print_warnings(context: Context, channel: Channel) -> None:
+def _print_warnings(context: CommandContext, channel: Channel) -> None:
     if unused := channel.get("unused"):
         context.note(f"dkron: channel {channel['name']} is not used: {unused}")
     if notice := _get_kind_notice(channel):
@@ -214,41 +221,41 @@ def _print_warnings(context: Context, channel: Channel) -> None:
 
 def _get_kind_notice(channel: Channel) -> str:
     """Return the general warning about the channel's service, if any. For Apprise, the URL scheme names the service."""
-    kind = KINDS.get(channel["target"].removesuffix("://") if channel["type"] == "apprise" else channel["type"])
+    kind = CHANNEL_KINDS.get(channel["target"].removesuffix("://") if channel["type"] == "apprise" else channel["type"])
     return "" if kind is None else kind.notice
 
 
-def show_channel(context: Context, arguments: Namespace) -> None:
+def show_channel(context: CommandContext, arguments: Namespace) -> None:
     channel = context.client.channel(arguments.channel)
-    context.output.fields(
+    context.output.print_details(
         channel,
         [
-            Field("Channel", channel["name"]),
-            Field("Description", channel["description"]),
-            Field("Type", channel["type"]),
-            Field("Target", channel["target"]),
+            Detail("Channel", channel["name"]),
+            Detail("Description", channel["description"]),
+            Detail("Type", channel["type"]),
+            Detail("Target", channel["target"]),
             *_describe_inputs(channel),
-            Field("Secrets", ", ".join(channel["secrets"])),
-            Field("Messages about", _describe_subscriptions(channel, "\n")),
-            Field("Quiet", "\n".join(show_blackout(blackout) for blackout in channel["quiet"])),
-            Field("Limit", f"{channel['limit']} messages an hour for each owner"),
-            Field("Escalates", show_escalation(channel.get("escalate"))),
-            Field("Changed", f"{show_time(channel['updated_at'])} by {channel['updated_by']}"),
-            Field("Fault", channel["fault"], "red"),
-            Field("Not used", channel.get("unused", ""), "yellow"),
-            Field("Notice", _get_kind_notice(channel), "yellow"),
+            Detail("Secrets", ", ".join(channel["secrets"])),
+            Detail("Messages about", _describe_subscriptions(channel, "\n")),
+            Detail("Quiet", "\n".join(format_blackout(blackout) for blackout in channel["quiet"])),
+            Detail("Limit", f"{channel['limit']} messages an hour for each owner"),
+            Detail("Escalates", format_escalation(channel.get("escalate"))),
+            Detail("Changed", f"{format_time(channel['updated_at'])} by {channel['updated_by']}"),
+            Detail("Fault", channel["fault"], "red"),
+            Detail("Not used", channel.get("unused", ""), "yellow"),
+            Detail("Notice", _get_kind_notice(channel), "yellow"),
         ],
     )
 
 
-def _describe_inputs(channel: Channel) -> Iterator[Field]:
+def _describe_inputs(channel: Channel) -> Iterator[Detail]:
     """Yield the channel's settings except its destination and secrets; nothing for a kind that only the server
     knows."""
-    kind = KINDS.get(channel["type"])
+    kind = CHANNEL_KINDS.get(channel["type"])
     for input in kind.inputs[1:] if kind else ():
         if not input.secret:
             value = input.value_in(channel)
-            yield Field(input.label, _INPUT_FORMATTERS.get(input.type, str)(value) if value else input.default)
+            yield Detail(input.label, _INPUT_FORMATTERS.get(input.type, str)(value) if value else input.default)
 
 
 def _describe_subscriptions(channel: Channel, separator: str = "; ") -> str:
@@ -265,15 +272,15 @@ def _describe_subscriptions(channel: Channel, separator: str = "; ") -> str:
 def _describe_rule(rule: dict[str, Any]) -> str:
     parts = [
         f"jobs {', '.join(rule['jobs'])}".rstrip(),
-        f"with tags {pairs(rule['tags'])}" if rule["tags"] else "",
-        f"with metadata {pairs(rule['metadata'])}" if rule["metadata"] else "",
+        f"with tags {format_pairs(rule['tags'])}" if rule["tags"] else "",
+        f"with metadata {format_pairs(rule['metadata'])}" if rule["metadata"] else "",
         f"in group {' or '.join(rule['groups'])}" if rule["groups"] else "",
         f"of owner {rule['owner']}" if rule["owner"] else "",
     ]
     return " ".join(filter(None, parts))
 
 
-def set_channel(context: Context, arguments: Namespace) -> None:
+def set_channel(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.channel
     try:
         old: dict[str, Any] = {**context.client.channel(name)}
@@ -289,7 +296,7 @@ def set_channel(context: Context, arguments: Namespace) -> None:
     if first:
         role = "is also a default one" if arguments.receives else "is told about all jobs and the cluster"
         message += f"\nAs the first channel, it {role}. --no-default ends that."
-    context.output.done(saved, message)
+    context.output.print_result(saved, message)
     _print_warnings(context, saved)
 
 
@@ -299,16 +306,18 @@ def _is_default_candidate(channel: dict[str, Any]) -> bool:
     return not selects_jobs and not any(channel.get(kind) for kind in _EXPLICIT_DEFAULT_KINDS)
 
 
-def _apply_options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
+def _apply_options(context: CommandContext, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
     """Return a copy of the stored channel `old` with the changes that the options ask for. Raises CommandError."""
     given = {
         path: value for path in (*_INPUTS_BY_FIELD, *_COMMON_FIELDS) if (value := getattr(arguments, path)) is not None
     }
     cleared = dict(_CLEARABLE_FIELDS[choice] for choice in arguments.clear)
-    kind = next((name for name, kind in KINDS.items() if kind.inputs[0].path in given), old.get("type", ""))
+    kind = next((name for name, kind in CHANNEL_KINDS.items() if kind.inputs[0].path in given), old.get("type", ""))
     for path, (input_kind, input) in _INPUTS_BY_FIELD.items():
         if input_kind != kind and path in given | cleared:
-            raise CommandError(f"{input.flag} is only for channels with {KINDS[input_kind].inputs[0].flag}", Exit.USAGE)
+            raise CommandError(
+                f"{input.flag} is only for channels with {CHANNEL_KINDS[input_kind].inputs[0].flag}", ExitCode.USAGE
+            )
         if path in given and input.type == "options":
             given[path] = _merge_notifier_options(context, old, arguments)
         elif path in given:
@@ -316,7 +325,7 @@ def _apply_options(context: Context, old: dict[str, Any], arguments: Namespace) 
     escalation = {"escalate.to": arguments.escalate_to, "escalate.after": arguments.escalate_after}
     given |= {path: value for path, value in escalation.items() if value is not None}
     if arguments.escalate_after and not (arguments.escalate_to or old.get("escalate")):
-        raise CommandError("--escalate-after needs --escalate-to, which says who is told", Exit.USAGE)
+        raise CommandError("--escalate-after needs --escalate-to, which says who is told", ExitCode.USAGE)
     rule = {field: value for option, field in _RULE_FIELDS.items() if (value := getattr(arguments, option))}
     if rule:
         given["rules"] = [
@@ -326,14 +335,16 @@ def _apply_options(context: Context, old: dict[str, Any], arguments: Namespace) 
     new = {**old}
     if kind != old.get("type"):
         # The kind changes, so the settings of the previous kind must go.
-        new = {field: value for field, value in old.items() if field not in _INPUTS_BY_FIELD} | dict.fromkeys(KINDS)
+        new = {field: value for field, value in old.items() if field not in _INPUTS_BY_FIELD} | dict.fromkeys(
+            CHANNEL_KINDS
+        )
     for path, value in (given | cleared).items():
         outer, _, field = path.partition(".")
         new[outer] = {**(new.get(outer) or {}), field: value} if field else value
     return new
 
 
-def _merge_notifier_options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
+def _merge_notifier_options(context: CommandContext, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
     """Return the options of the channel's notifier plug-in, updated from the command line. Raises CommandError."""
     name = arguments.notifier or old.get("notifier", "")
     known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
@@ -350,7 +361,7 @@ def _read_input(input: ChannelInput, value: Any) -> Any:
         return _read_pairs(input, value)
     if input.secret:
         return _read_secret(value, "URL").strip() if input.type == "url" else _read_secret(value, input.label.lower())
-    return read_argument(value[1:]) if input.type == "lines" and value.startswith("@") else value
+    return read_input_file(value[1:]) if input.type == "lines" and value.startswith("@") else value
 
 
 def _read_secret(text: str, label: str) -> str:
@@ -358,7 +369,7 @@ def _read_secret(text: str, label: str) -> str:
     first, *more = _read_secret_lines(text, label)
     if more:
         name = display_name(text.removeprefix("@"))
-        raise CommandError(f"{name} has several lines: it must contain only the {label}", Exit.USAGE)
+        raise CommandError(f"{name} has several lines: it must contain only the {label}", ExitCode.USAGE)
     return first
 
 
@@ -371,9 +382,9 @@ def _read_secret_lines(text: str, label: str) -> list[str]:
     if text != "-" and text[:1] != "@":
         return [text]
     name = text.removeprefix("@")
-    lines = [line for line in read_argument(name).split("\n") if line.strip()]
+    lines = [line for line in read_input_file(name).split("\n") if line.strip()]
     if not lines:
-        raise CommandError(f"{display_name(name)} is empty: it must contain the {label}", Exit.USAGE)
+        raise CommandError(f"{display_name(name)} is empty: it must contain the {label}", ExitCode.USAGE)
     return lines
 
 
@@ -383,16 +394,18 @@ def _read_pairs(input: ChannelInput, given: list[str]) -> dict[str, str]:
         for line in "\n".join(_read_secret_lines(text, input.label.lower())).splitlines():
             name, colon, value = line.partition(":")
             if not colon:
-                raise CommandError(f"{input.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", Exit.USAGE)
+                raise CommandError(f"{input.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", ExitCode.USAGE)
             values[name.strip()] = value.strip()
     return values
 
 
-def delete_channel(context: Context, arguments: Namespace) -> None:
-    context.output.done(context.client.delete_channel(arguments.channel), f"Deleted channel {arguments.channel}.")
+def delete_channel(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_result(
+        context.client.delete_channel(arguments.channel), f"Deleted channel {arguments.channel}."
+    )
 
 
-def test_channel(context: Context, arguments: Namespace) -> None:
+def test_channel(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.channel
     try:
         channel = context.client.test_channel(name)
@@ -400,5 +413,5 @@ def test_channel(context: Context, arguments: Namespace) -> None:
         # 502 means that the server couldn't deliver the message, so the exit code must not say that the server is down.
         if error.status != 502:
             raise
-        raise CommandError(str(error), Exit.FAILED) from error
-    context.output.done(channel, f"Sent a test message to {channel['target']}.")
+        raise CommandError(str(error), ExitCode.FAILED) from error
+    context.output.print_result(channel, f"Sent a test message to {channel['target']}.")

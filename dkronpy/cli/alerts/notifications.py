@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Field, Listing, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Detail, Listing, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count
+from dkronpy.cli.base.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Notification, Subject
@@ -28,49 +28,51 @@ def add_commands(commands: Subcommands) -> None:
     )
     listing.add_argument("--job", metavar="JOB", help="only about this job")
     listing.add_argument("--channel", metavar="CHANNEL", help="only to this channel")
-    listing.add_argument("--limit", metavar="N", type=count, default=100, help="how many; 0 means all (default: 100)")
+    listing.add_argument(
+        "--limit", metavar="N", type=parse_count, default=100, help="how many; 0 means all (default: 100)"
+    )
     show = add_command(group, "show", show_notification, "show a notification, and whether it was sent")
     show.add_argument("id", metavar="ID", help="the id that `dkron notification list` shows")
 
 
 _LISTING = Listing(
     (
-        Column("ID", "id", whole=True),
-        Column("MADE", lambda notification: show_time(notification["made_at"]), rank=1),
-        Column("CHANNEL", lambda notification: _describe_recipient(notification), whole=True),
+        Column("ID", "id", keep_whole=True),
+        Column("MADE", lambda notification: format_time(notification["made_at"]), drop_rank=1),
+        Column("CHANNEL", lambda notification: _describe_recipient(notification), keep_whole=True),
         Column("STATE", "state", style=state_style),
         Column("TITLE", "title"),
-        Column("ERROR", lambda row: row["error"] or _describe_replaced_channels(row), rank=2, style="red"),
+        Column("ERROR", lambda row: row["error"] or _describe_replaced_channels(row), drop_rank=2, style="red"),
     ),
     ("id", "made_at", "channel", "address", "state", "ended_at", "attempts", "title", "error"),
 )
 
 
-def list_notifications(context: Context, arguments: Namespace) -> None:
+def list_notifications(context: CommandContext, arguments: Namespace) -> None:
     filters = {"job": arguments.job, "channel": arguments.channel, "limit": str(arguments.limit or _MAX_NOTIFICATIONS)}
     notifications = context.client.notifications({name: value for name, value in filters.items() if value})
-    context.output.rows(notifications, _LISTING, "No notifications.")
+    context.output.print_rows(notifications, _LISTING, "No notifications.")
 
 
-def show_notification(context: Context, arguments: Namespace) -> None:
+def show_notification(context: CommandContext, arguments: Namespace) -> None:
     notification_id = arguments.id
     notifications = context.client.notifications({"limit": str(_MAX_NOTIFICATIONS)})
     notification = next((each for each in notifications if each["id"] == notification_id), None)
     if notification is None:
-        raise CommandError(f"there is no notification {notification_id!r}", Exit.NOT_FOUND)
+        raise CommandError(f"there is no notification {notification_id!r}", ExitCode.NOT_FOUND)
     more = [f"and {notification['more']} more"] if notification["more"] else []
-    context.output.fields(
+    context.output.print_details(
         notification,
         [
-            Field("Notification", notification["id"]),
-            Field("Title", notification["title"]),
-            Field("Channel", _describe_recipient(notification)),
-            Field("Instead of", _describe_replaced_channels(notification), "yellow"),
-            Field("Made", show_time(notification["made_at"])),
-            Field("State", _describe_state(notification), state_style(notification["state"])),
-            Field("Attempts", str(notification["attempts"] or "")),
-            Field("Error", notification["error"], "red"),
-            Field("About", "\n".join([*map(_describe_subject, notification["subjects"]), *more])),
+            Detail("Notification", notification["id"]),
+            Detail("Title", notification["title"]),
+            Detail("Channel", _describe_recipient(notification)),
+            Detail("Instead of", _describe_replaced_channels(notification), "yellow"),
+            Detail("Made", format_time(notification["made_at"])),
+            Detail("State", _describe_state(notification), state_style(notification["state"])),
+            Detail("Attempts", str(notification["attempts"] or "")),
+            Detail("Error", notification["error"], "red"),
+            Detail("About", "\n".join([*map(_describe_subject, notification["subjects"]), *more])),
         ],
     )
 
@@ -93,16 +95,16 @@ def _describe_replaced_channels(notification: Notification) -> str:
 
 def _describe_state(notification: Notification) -> str:
     if time := notification["ended_at"]:
-        return f"{notification['state']} at {show_time(time)}"
+        return f"{notification['state']} at {format_time(time)}"
     if time := notification["next_attempt_at"]:
-        return f"{notification['state']} until {show_time(time)}"
+        return f"{notification['state']} until {format_time(time)}"
     return notification["state"]
 
 
 def _describe_subject(subject: Subject) -> str:
     """Describe on one line a problem that the notification reports, such as the failures of one job."""
     times = f"{subject['count']} times " if subject["count"] > 1 else ""
-    ended = f", until {show_time(subject['ended_at'])}" if subject["ended_at"] else ""
+    ended = f", until {format_time(subject['ended_at'])}" if subject["ended_at"] else ""
     node = f" on {subject['node']}" if subject["node"] else ""
     # Servers of 0.2.0 send neither `cause` nor `occasion`, which is why the message was sent, such as a reminder.
     reason = subject["detail"] or subject.get("cause")
@@ -110,5 +112,5 @@ def _describe_subject(subject: Subject) -> str:
     if (occasion := subject.get("occasion", "news")) != "news":
         marks.append(occasion)
     name = f"{subject['name']} ({', '.join(marks)})" if marks else subject["name"]
-    line = f"{name}: {subject['problem']} {times}since {show_time(subject['since'])}{ended}{node}"
+    line = f"{name}: {subject['problem']} {times}since {format_time(subject['since'])}{ended}{node}"
     return f"{line}: {reason}" if reason else line

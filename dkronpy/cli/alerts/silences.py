@@ -12,10 +12,10 @@ from datetime import datetime, time, timedelta
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Field, Listing, plain
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, when
-from dkronpy.cli.base.terminal import format_moment, show_blackout, show_relative
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Detail, Listing, sanitize
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, parse_time
+from dkronpy.cli.base.terminal import format_blackout, format_moment, format_relative
 
 if TYPE_CHECKING:
     from dkronpy.client import Silence
@@ -49,7 +49,7 @@ def _describe_period(silence: Silence, now: datetime) -> str:
     end = " or ".join(f"until {one}" for one in ends)
     if not silence["windows"]:
         return end
-    parts = [f"at {' and '.join(map(show_blackout, silence['windows']))}"]
+    parts = [f"at {' and '.join(map(format_blackout, silence['windows']))}"]
     if silence["active_until"]:
         parts.append(f"now until {format_moment(silence['active_until'], now)}")
     elif silence["next_window_at"]:
@@ -57,17 +57,19 @@ def _describe_period(silence: Silence, now: datetime) -> str:
     return ", ".join([*parts, f"repeated {end}"] if end else parts)
 
 
-def silence_fields(silences: Sequence[Silence], now: datetime) -> list[Field]:
+def describe_silences(silences: Sequence[Silence], now: datetime) -> list[Detail]:
     """Describe acknowledgements, active silences and upcoming maintenance windows: until when, by whom and why."""
 
     def line(silence: Silence) -> str:
         why = f": {silence['reason']}" if silence["reason"] else ""
-        return plain(f"{_describe_targets(silence)} {_describe_period(silence, now)}, by {silence['created_by']}{why}")
+        return sanitize(
+            f"{_describe_targets(silence)} {_describe_period(silence, now)}, by {silence['created_by']}{why}"
+        )
 
     return [
-        Field("Taken", "\n".join(line(one) for one in silences if one["taken"]), "yellow"),
-        Field("Silenced", "\n".join(line(one) for one in silences if one["active"] and not one["taken"]), "yellow"),
-        Field("Maintenance", "\n".join(line(one) for one in silences if not one["active"])),
+        Detail("Taken", "\n".join(line(one) for one in silences if one["taken"]), "yellow"),
+        Detail("Silenced", "\n".join(line(one) for one in silences if one["active"] and not one["taken"]), "yellow"),
+        Detail("Maintenance", "\n".join(line(one) for one in silences if not one["active"])),
     ]
 
 
@@ -109,13 +111,13 @@ def add_commands(commands: Subcommands) -> None:
 
 def add_commands_to(group: Subcommands) -> None:
     """Add the commands of `dkron job`."""
-    add_silencing(group, "job")
+    add_silence_commands(group, "job")
     ack = add_command(
         group,
         "ack",
         acknowledge,
         "take a job's failure: say that you work on it",
-        more="Reminders and escalations stop, and others see who has it. If the job is still broken when the time is "
+        details="Reminders and escalations stop, and others see who has it. If the job is still broken when the time is "
         "over, everybody is told again.",
         examples=["dkron job ack backup", "dkron job ack backup --for 1d --reason 'waiting for a new disk'"],
     )
@@ -126,14 +128,14 @@ def add_commands_to(group: Subcommands) -> None:
         command.add_argument("name", metavar="JOB")
 
 
-def add_silencing(group: Subcommands, kind: _TargetKind) -> None:
+def add_silence_commands(group: Subcommands, kind: _TargetKind) -> None:
     """Add `silence` and `unsilence` to the commands of jobs, nodes or channels."""
     begin = add_command(
         group,
         "silence",
         create_silences,
         _SUMMARIES[kind],
-        more=_HELP_DETAILS + (_JOB_HELP_DETAILS if kind == "job" else ""),
+        details=_HELP_DETAILS + (_JOB_HELP_DETAILS if kind == "job" else ""),
         examples=[f"dkron {kind} silence {example}" for example in _EXAMPLES[kind]],
     )
     begin.set_defaults(node=None, channel=None, until_success=None)
@@ -154,7 +156,7 @@ def add_silencing(group: Subcommands, kind: _TargetKind) -> None:
         "unsilence",
         end_silences,
         f"end the silences of {kind}s",
-        more="Write the names and patterns as you did to silence them. Maintenance windows stay: `dkron silence "
+        details="Write the names and patterns as you did to silence them. Maintenance windows stay: `dkron silence "
         "delete` ends those.",
     )
     for command in (begin, end):
@@ -167,17 +169,17 @@ def _parse_end_time(text: str) -> str:
     if match := re.fullmatch(r"([01]?\d|2[0-3]):([0-5]\d)", text):
         now = datetime.now().astimezone()
         of_day = time(int(match[1]), int(match[2]))
-        return when(datetime.combine(now.date() + timedelta(days=of_day <= now.time()), of_day).isoformat())
+        return parse_time(datetime.combine(now.date() + timedelta(days=of_day <= now.time()), of_day).isoformat())
     # Accept only `+2h` or a date. A bare `2h` would be read as two hours ago.
     if text[:1] != "+" and text[4:5] != "-":
         raise ArgumentTypeError(f"{text!r} is not a time: write 07:00 or 2026-11-21T07:30, or a duration in --for")
-    return when(text)
+    return parse_time(text)
 
 
 # ---- The handlers of the commands.
 
 
-def create_silences(context: Context, arguments: Namespace) -> None:
+def create_silences(context: CommandContext, arguments: Namespace) -> None:
     body = _build_request(arguments)
     created = (context.client.create_silence(body | {f"{arguments.kind}s": [name]}) for name in arguments.names)
     context.output.print_each(
@@ -188,16 +190,16 @@ def create_silences(context: Context, arguments: Namespace) -> None:
 def _build_request(arguments: Namespace) -> dict[str, Any]:
     """Validate the options, and return the fields that all the new silences share. Raises CommandError."""
     if arguments.schedule and not arguments.duration:
-        raise CommandError("--schedule needs --for, which says how long each window lasts", Exit.USAGE)
+        raise CommandError("--schedule needs --for, which says how long each window lasts", ExitCode.USAGE)
     if arguments.timezone and not arguments.schedule:
-        raise CommandError("--timezone is that of --schedule: add a schedule, or leave it out", Exit.USAGE)
+        raise CommandError("--timezone is that of --schedule: add a schedule, or leave it out", ExitCode.USAGE)
     if arguments.duration and arguments.until and not arguments.schedule:
-        raise CommandError("--for and --until both say when it ends: give one of them", Exit.USAGE)
+        raise CommandError("--for and --until both say when it ends: give one of them", ExitCode.USAGE)
     has_only_job_names = arguments.kind == "job" and not any("*" in name for name in arguments.names)
     if arguments.until_success and not has_only_job_names:
-        raise CommandError("--until-success is not for patterns: write the names of the jobs", Exit.USAGE)
+        raise CommandError("--until-success is not for patterns: write the names of the jobs", ExitCode.USAGE)
     if not (arguments.duration or arguments.until or (has_only_job_names and arguments.until_success is not False)):
-        raise CommandError("say when the silence ends, such as --for 2h or --until 07:00", Exit.USAGE)
+        raise CommandError("say when the silence ends, such as --for 2h or --until 07:00", ExitCode.USAGE)
     window = _drop_none(schedule=arguments.schedule, duration=arguments.duration, timezone=arguments.timezone)
     return _drop_none(
         **{"windows": [window]} if arguments.schedule else {"for": arguments.duration},
@@ -213,7 +215,7 @@ def _drop_none(**fields: Any) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def end_silences(context: Context, arguments: Namespace) -> None:
+def end_silences(context: CommandContext, arguments: Namespace) -> None:
     kind: _TargetKind = arguments.kind
     client = context.client
     # An imported job can be addressed by its former name, so the server resolves the names.
@@ -232,7 +234,9 @@ def end_silences(context: Context, arguments: Namespace) -> None:
         and any(_is_overlapping(name, other) for name in names for other in _get_targets(silence)[kind])
     ]
     if not to_delete:
-        raise CommandError(f"there is no silence to end for {kind} {', '.join(names)}", Exit.NOT_FOUND, (*remaining,))
+        raise CommandError(
+            f"there is no silence to end for {kind} {', '.join(names)}", ExitCode.NOT_FOUND, (*remaining,)
+        )
     context.output.print_each((client.delete_silence(silence["id"]) for silence in to_delete), _describe_deletion)
     for other in remaining:
         context.warn(other)
@@ -243,7 +247,7 @@ def _is_overlapping(one: str, other: str) -> bool:
     return fnmatchcase(one, other) or fnmatchcase(other, one)
 
 
-def delete_silences(context: Context, arguments: Namespace) -> None:
+def delete_silences(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_each(map(context.client.delete_silence, arguments.ids), _describe_deletion)
 
 
@@ -261,30 +265,34 @@ def _describe_state(silence: Silence) -> str:
     return "silenced" if silence["active"] else "scheduled"
 
 
-def acknowledge(context: Context, arguments: Namespace) -> None:
+def acknowledge(context: CommandContext, arguments: Namespace) -> None:
     silence = context.client.acknowledge(
         arguments.name, _drop_none(**{"for": arguments.duration}, reason=arguments.reason)
     )
     message = f"You have taken the failure of {_describe_targets(silence)} {_describe_period(silence, context.now)}."
-    context.output.done(silence, f"{message} Reminders and escalations stop.")
+    context.output.print_result(silence, f"{message} Reminders and escalations stop.")
 
 
-def unacknowledge(context: Context, arguments: Namespace) -> None:
+def unacknowledge(context: CommandContext, arguments: Namespace) -> None:
     silence = context.client.unacknowledge(arguments.name)
-    context.output.done(silence, _describe_deletion(silence))
+    context.output.print_result(silence, _describe_deletion(silence))
 
 
-def list_silences(context: Context, arguments: Namespace) -> None:
+def list_silences(context: CommandContext, arguments: Namespace) -> None:
     listing = Listing(
         (
-            Column("ID", "id", whole=True),
+            Column("ID", "id", keep_whole=True),
             Column("WHAT", _describe_targets),
             Column("STATE", _describe_state),
             Column("ENDS", lambda silence: _describe_end(silence, context.now)),
-            Column("WINDOWS", lambda silence: ", ".join(map(show_blackout, silence["windows"])), rank=3),
-            Column("NEXT", lambda one: show_relative(at, context.now) if (at := one["next_window_at"]) else "", rank=4),
-            Column("BY", "created_by", rank=1),
-            Column("REASON", "reason", rank=2, least=12),
+            Column("WINDOWS", lambda silence: ", ".join(map(format_blackout, silence["windows"])), drop_rank=3),
+            Column(
+                "NEXT",
+                lambda one: format_relative(at, context.now) if (at := one["next_window_at"]) else "",
+                drop_rank=4,
+            ),
+            Column("BY", "created_by", drop_rank=1),
+            Column("REASON", "reason", drop_rank=2, min_width=12),
         ),
         (
             *("id", "jobs", "nodes", "channels", "taken", "active", "active_until", "until", "until_success"),
@@ -292,11 +300,11 @@ def list_silences(context: Context, arguments: Namespace) -> None:
         ),
     )
     empty = "Nothing is silenced. To silence a job: dkron job silence JOB --for 2h"
-    context.output.rows(context.client.silences(arguments.job), listing, empty)
+    context.output.print_rows(context.client.silences(arguments.job), listing, empty)
 
 
 def _describe_end(silence: Silence, now: datetime) -> str:
     """Say briefly when a silence ends. For a maintenance window that is open, say when it closes."""
     end = silence["active_until"] or silence["until"]
-    ends = (show_relative(end, now) if end else "", "at a success" if silence["until_success"] else "")
+    ends = (format_relative(end, now) if end else "", "at a success" if silence["until_success"] else "")
     return " or ".join(filter(None, ends)) or "-"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import BooleanOptionalAction, Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context
-from dkronpy.cli.base.output import Column, Field, Listing, pairs
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, add_repeatable
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.context import CommandContext, CommandError
+from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, add_repeatable
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import NotFound
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ def add_commands(commands: Subcommands) -> None:
         "create",
         create_role,
         "create a role",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=[
             "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
             "dkron role create support --level viewer --output",
@@ -43,11 +43,11 @@ def add_commands(commands: Subcommands) -> None:
     create.add_argument("--level", required=True, choices=["viewer", "runner", "editor", "admin"])
     add_repeatable(create, "--job", "JOB", "cover jobs with this name")
     add_repeatable(create, "--owner", "OWNER", "cover jobs of this owner")
-    add_pairs(create, "--metadata", "cover jobs with this metadata")
+    add_pair_option(create, "--metadata", "cover jobs with this metadata")
     create.add_argument("--output", action=BooleanOptionalAction, help="show output (default: all but viewers see it)")
     add_repeatable(create, "--executor", "EXECUTOR", "jobs may use this one")
     add_repeatable(create, "--user", "USER", "jobs may run as this user")
-    add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
+    add_pair_option(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
     add_repeatable(create, "--channel", "CHANNEL", "jobs may notify this one")
     add_repeatable(create, "--concurrency-group", "GROUP", "jobs may name this one")
     add_repeatable(create, "--group", "GROUP", "members of this group of the identity provider have the role")
@@ -60,11 +60,11 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING: Final = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("LEVEL", "level"),
         Column("JOBS", lambda role: _describe_jobs(role)),
-        Column("LIMITS", lambda role: _describe_limits(role), rank=1),
-        Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], rank=2),
+        Column("LIMITS", lambda role: _describe_limits(role), drop_rank=1),
+        Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], drop_rank=2),
     ),
     (
         "name",
@@ -89,7 +89,7 @@ def _describe_jobs(role: Role) -> str:
     parts = [
         ", ".join(role["jobs"]),
         f"of {' or '.join(role['owners'])}" if role["owners"] else "",
-        f"with {pairs(role['metadata'])}" if role["metadata"] else "",
+        f"with {format_pairs(role['metadata'])}" if role["metadata"] else "",
     ]
     return " ".join(filter(None, parts)) or "all"
 
@@ -99,43 +99,43 @@ def _describe_limits(role: Role) -> str:
     parts = [
         f"executor {' or '.join(role['executors'])}" if role["executors"] else "",
         f"user {' or '.join(role['users'])}" if role["users"] else "",
-        f"tags {pairs(role['tags'])}" if role["tags"] else "",
+        f"tags {format_pairs(role['tags'])}" if role["tags"] else "",
         f"channel {' or '.join(channels)}" if (channels := role.get("channels")) else "",
         f"concurrency group {' or '.join(groups)}" if (groups := role.get("concurrency_groups")) else "",
     ]
     return ", ".join(filter(None, parts))
 
 
-def in_words(role: Role) -> str:
+def describe_role(role: Role) -> str:
     limits = f"; only {_describe_limits(role)}" if _describe_limits(role) else ""
     jobs = "all jobs" if _describe_jobs(role) == "all" else f"jobs {_describe_jobs(role)}"
     return f"{role['level']} of {jobs}{limits}"
 
 
-def list_roles(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.roles(), _LISTING, "No roles.")
+def list_roles(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(context.client.roles(), _LISTING, "No roles.")
 
 
-def show_role(context: Context, arguments: Namespace) -> None:
+def show_role(context: CommandContext, arguments: Namespace) -> None:
     role = context.client.role(arguments.role)
     output = {None: "", True: "shown", False: "hidden"}[role["output"]]
-    changed = "" if role["built_in"] else f"{show_time(role['updated_at'])} by {role['updated_by']}"
-    context.output.fields(
+    changed = "" if role["built_in"] else f"{format_time(role['updated_at'])} by {role['updated_by']}"
+    context.output.print_details(
         role,
         [
-            Field("Role", role["name"]),
-            Field("Description", role["description"]),
-            Field("Level", role["level"]),
-            Field("Jobs", _describe_jobs(role)),
-            Field("Output", output),
-            Field("Limits", _describe_limits(role)),
-            Field("Groups", ", ".join(role["groups"])),
-            Field("Changed", changed or "never: it is built in"),
+            Detail("Role", role["name"]),
+            Detail("Description", role["description"]),
+            Detail("Level", role["level"]),
+            Detail("Jobs", _describe_jobs(role)),
+            Detail("Output", output),
+            Detail("Limits", _describe_limits(role)),
+            Detail("Groups", ", ".join(role["groups"])),
+            Detail("Changed", changed or "never: it is built in"),
         ],
     )
 
 
-def create_role(context: Context, arguments: Namespace) -> None:
+def create_role(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.role
     if not arguments.replace and _has_role(context, name):
         raise CommandError(f"role {name} already exists: change it with --replace, which replaces all of it")
@@ -156,10 +156,12 @@ def create_role(context: Context, arguments: Namespace) -> None:
     saved = context.client.put_role(name, role)
     if saved["level"] == "editor" and _describe_jobs(saved) != "all" and not saved["users"]:
         context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")
-    context.output.done(saved, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}")
+    context.output.print_result(
+        saved, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}"
+    )
 
 
-def _has_role(context: Context, name: str) -> bool:
+def _has_role(context: CommandContext, name: str) -> bool:
     try:
         context.client.role(name)
     except NotFound:
@@ -167,5 +169,5 @@ def _has_role(context: Context, name: str) -> bool:
     return True
 
 
-def delete_role(context: Context, arguments: Namespace) -> None:
-    context.output.done(context.client.delete_role(arguments.role), f"Deleted role {arguments.role}.")
+def delete_role(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_result(context.client.delete_role(arguments.role), f"Deleted role {arguments.role}.")

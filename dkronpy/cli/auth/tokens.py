@@ -7,10 +7,10 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, when
-from dkronpy.cli.base.terminal import WHEN, show_relative, show_time
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, parse_time
+from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, format_relative, format_time
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ def add_commands(commands: Subcommands) -> None:
         "create",
         create_token,
         "make a token with some roles",
-        more="Prints the token, which is shown only once. Changes are recorded under its name.",
+        details="Prints the token, which is shown only once. Changes are recorded under its name.",
         examples=[
             "dkron token create ci --role runner --expires-in 90d",
             "dkron token create anna --role team-a --role viewer > anna.token",
@@ -36,13 +36,15 @@ def add_commands(commands: Subcommands) -> None:
     add_repeatable(create, "--role", "ROLE", "a role that it has", required=True)
     expiry = create.add_mutually_exclusive_group()
     expiry.add_argument("--expires-in", default="", metavar="DURATION", help="how long it works, such as 90d")
-    expiry.add_argument("--expires-at", type=when, metavar="TIME", help=f"until when it works: {WHEN}")
+    expiry.add_argument(
+        "--expires-at", type=parse_time, metavar="TIME", help=f"until when it works: {TIME_FORMATS_HELP}"
+    )
     revoke = add_command(
         group,
         "revoke",
         revoke_token,
         "revoke a token at once",
-        more="Its signed links end with it. The command lists them, and what else the token's holder may still have.",
+        details="Its signed links end with it. The command lists them, and what else the token's holder may still have.",
     )
     for command in (create, revoke):
         command.add_argument("token", metavar="NAME")
@@ -51,39 +53,45 @@ def add_commands(commands: Subcommands) -> None:
 def _build_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("NAME", "name", whole=True),
+            Column("NAME", "name", keep_whole=True),
             Column("ROLES", "roles"),
             Column(
-                "EXPIRES", lambda token: show_relative(token["expires_at"], now) if token["expires_at"] else "never"
+                "EXPIRES", lambda token: format_relative(token["expires_at"], now) if token["expires_at"] else "never"
             ),
-            Column("USED", lambda token: show_relative(token["used_at"], now) if token["used_at"] else "never", rank=1),
-            Column("FROM", "used_from", rank=2),
-            Column("MADE BY", "created_by", rank=3),
+            Column(
+                "USED",
+                lambda token: format_relative(token["used_at"], now) if token["used_at"] else "never",
+                drop_rank=1,
+            ),
+            Column("FROM", "used_from", drop_rank=2),
+            Column("MADE BY", "created_by", drop_rank=3),
         ),
         ("name", "roles", "expires_at", "expired", "used_at", "used_from", "created_at", "created_by"),
     )
 
 
-def list_tokens(context: Context, _arguments: Namespace) -> None:
+def list_tokens(context: CommandContext, _arguments: Namespace) -> None:
     empty = "No tokens, except for those of the token file. Make one: dkron token create ci --role runner"
-    context.output.rows(context.client.tokens(), _build_listing(context.now), empty)
+    context.output.print_rows(context.client.tokens(), _build_listing(context.now), empty)
 
 
-def create_token(context: Context, arguments: Namespace) -> None:
+def create_token(context: CommandContext, arguments: Namespace) -> None:
     created = context.client.create_token(
         arguments.token, arguments.role, expires_in=arguments.expires_in, expires_at=arguments.expires_at or ""
     )
-    until = f"works until {show_time(created['expires_at'])}" if created["expires_at"] else "does not expire"
+    until = f"works until {format_time(created['expires_at'])}" if created["expires_at"] else "does not expire"
     context.note(f"dkron: token {created['name']} {until} and is not shown again")
-    context.output.done(created, created.get("token", ""))
+    context.output.print_result(created, created.get("token", ""))
 
 
-def revoke_token(context: Context, arguments: Namespace) -> None:
+def revoke_token(context: CommandContext, arguments: Namespace) -> None:
     revoked = context.client.revoke_token(arguments.token)
-    context.output.done(revoked, "\n".join([f"Revoked token {arguments.token}.", *aftermath(revoked)]))
+    context.output.print_result(
+        revoked, "\n".join([f"Revoked token {arguments.token}.", *describe_revocation(revoked)])
+    )
 
 
-def aftermath(revoked: Token | Leaver) -> list[str]:
+def describe_revocation(revoked: Token | Leaver) -> list[str]:
     """Return lines about the access that ended with a token or user, and the access that the holder may still have.
 
     Signed links, which start a job, end with their owner. Ping URLs, at which external runs are reported, don't."""

@@ -7,43 +7,43 @@ import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Parser, Run, Subcommands
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import CommandHandler, CommandParser, Subcommands
 
 if TYPE_CHECKING:
-    from dkronpy.cluster.config import Loaded
+    from dkronpy.cluster.config import LoadedSettings
 
 
 def add_agent_command(
     commands: Subcommands,
     name: str,
-    run: Run,
+    run: CommandHandler,
     summary: str,
-    build_help_parser: Callable[[], Parser],
+    build_help_parser: Callable[[], CommandParser],
     dest: str = "words",
 ) -> None:
     """Add a command that receives its arguments unparsed, in the attribute `dest`. `build_help_parser` returns a parser
     that only serves --help and shell completion."""
 
-    def run_or_help(context: Context, arguments: argparse.Namespace) -> int | None:
+    def run_or_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
         if {"-h", "--help"}.isdisjoint(getattr(arguments, dest)):
             return run(context, arguments)
         build_help_parser().print_help()
-        return Exit.OK
+        return ExitCode.OK
 
     # No argument starts with this prefix, so argparse takes every option as a positional argument.
     command = commands.add_parser(name, help=summary, add_help=False, prefix_chars="\0")
     command.add_argument(dest, nargs=argparse.REMAINDER)
     command.set_defaults(run=run_or_help)
-    command.described = build_help_parser
+    command.build_help_parser = build_help_parser
 
 
-def load_config(options: Sequence[str], positionals: list[str] | None = None) -> Loaded:
+def load_config(options: Sequence[str], positionals: list[str] | None = None) -> LoadedSettings:
     """Load the agent's configuration, overridden by `options`. Positional arguments are appended to `positionals`, or
     rejected if that is None. Raises CommandError with all problems."""
     from dkronpy.cluster import config
 
     try:
-        return config.load(options, os.environ, words=positionals)
-    except config.ConfigError as error:
-        raise CommandError("invalid configuration", Exit.USAGE, tuple(str(error).splitlines())) from error
+        return config.load(options, os.environ, positional_arguments=positionals)
+    except config.SettingsError as error:
+        raise CommandError("invalid configuration", ExitCode.USAGE, tuple(str(error).splitlines())) from error

@@ -12,13 +12,13 @@ from enum import IntEnum
 from functools import cached_property
 from typing import Self
 
-from dkronpy.cli.base.output import Format, Output, plain
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.output import Output, OutputFormat, sanitize
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import DEFAULT_URL, Client
 from dkronpy.client.values import Certificates, certificates
 
 
-class Exit(IntEnum):
+class ExitCode(IntEnum):
     """Exit codes; scripts may rely on them."""
 
     OK = 0
@@ -41,7 +41,7 @@ class Exit(IntEnum):
 class CommandError(Exception):
     """Ends a command with a message; `notes` are printed below it."""
 
-    def __init__(self, message: str, exit_code: Exit = Exit.FAILED, notes: tuple[str, ...] = ()) -> None:
+    def __init__(self, message: str, exit_code: ExitCode = ExitCode.FAILED, notes: tuple[str, ...] = ()) -> None:
         super().__init__(message)
         self.exit_code = exit_code
         self.notes = notes
@@ -53,10 +53,10 @@ def as_usage_error(prefix: str = "") -> Generator[None]:
     try:
         yield
     except ValueError as error:
-        raise CommandError(f"{prefix}{error}", Exit.USAGE) from error
+        raise CommandError(f"{prefix}{error}", ExitCode.USAGE) from error
 
 
-class Context:
+class CommandContext:
     """The API client and the output of one command. Leaving the `with` block closes the connections.
 
     `now` is read once, so that all relative times in the output agree."""
@@ -71,14 +71,16 @@ class Context:
         self._clients = list[Client]()
 
     @classmethod
-    def of(cls, arguments: Namespace) -> Context:
+    def from_arguments(cls, arguments: Namespace) -> CommandContext:
         """Create a context from the options, the environment and the terminal."""
-        form = getattr(arguments, "format", None) or (Format.PRETTY if sys.stdout.isatty() else Format.TABULAR)
+        form = getattr(arguments, "format", None) or (
+            OutputFormat.PRETTY if sys.stdout.isatty() else OutputFormat.TABULAR
+        )
         return cls(
             getattr(arguments, "api", None) or os.environ.get("DKRON_API_URL") or DEFAULT_URL,
             os.environ.get("DKRON_API_TOKEN", ""),
             [getattr(arguments, name, None) for name in Certificates._fields],
-            Output(Format(form)),
+            Output(OutputFormat(form)),
             datetime.now(UTC),
         )
 
@@ -92,7 +94,7 @@ class Context:
     @cached_property
     def client(self) -> Client:
         """A client of the server. It connects on the first request."""
-        return self.client_for(self.url)
+        return self.create_client(self.url)
 
     @cached_property
     def certificates(self) -> Certificates:
@@ -100,7 +102,7 @@ class Context:
         with as_usage_error():
             return certificates(*self._tls_files)
 
-    def client_for(self, url: str) -> Client:
+    def create_client(self, url: str) -> Client:
         """Return a client of another server, with the same token and certificates."""
         with as_usage_error():
             client = Client(url, token=self.token, **self.certificates._asdict())
@@ -111,12 +113,12 @@ class Context:
         """Warn if a server could not reach its store, so that what it returned may be out of date."""
         for client in self._clients:
             if (since := client.stale_since) is not None:
-                self.note(f"dkron: {client.url} can't reach its store; this is the state at {show_time(since)}")
+                self.note(f"dkron: {client.url} can't reach its store; this is the state at {format_time(since)}")
 
     def confirm(self, question: str) -> None:
         """Ask on the terminal. Raises CommandError unless the answer is yes."""
         if not sys.stdin.isatty():
-            raise CommandError("nothing was done, because there is no terminal to ask on: add --yes", Exit.USAGE)
+            raise CommandError("nothing was done, because there is no terminal to ask on: add --yes", ExitCode.USAGE)
         sys.stderr.write(f"{question} [y/N] ")
         sys.stderr.flush()
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):
@@ -124,7 +126,7 @@ class Context:
 
     def warn(self, text: str) -> None:
         """Print one line to standard error, after the program's name and with control characters escaped."""
-        self.note(f"dkron: {plain(text)}")
+        self.note(f"dkron: {sanitize(text)}")
 
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""

@@ -6,13 +6,13 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.util.files.text import STANDARD_INPUT, decoded, read_bytes
+from dkronpy.cli.base.context import CommandError, ExitCode
+from dkronpy.util.files.text import STANDARD_INPUT, decode_text, read_bytes
 
 _DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
 
 
-def documents_in(name: str) -> list[str]:
+def list_document_files(name: str) -> list[str]:
     """Expand a directory to the YAML and JSON files below it. Return any other name as it is. Raises CommandError."""
     path = Path(name)
     if name == "-" or not path.is_dir():
@@ -25,7 +25,7 @@ def documents_in(name: str) -> list[str]:
         and not any(part.startswith(".") for part in file.relative_to(path).parts)
     )
     if not paths:
-        raise CommandError(f"{name} has no .yml, .yaml or .json files", Exit.USAGE)
+        raise CommandError(f"{name} has no .yml, .yaml or .json files", ExitCode.USAGE)
     return [str(file) for file in paths]
 
 
@@ -45,16 +45,16 @@ def read_data(name: str) -> bytes:
 def read_text(name: str) -> str:
     """Return the file's text. Raises OSError, or ValueError with the file's name."""
     try:
-        return decoded(read_data(name))
+        return decode_text(read_data(name))
     except ValueError as error:
         raise ValueError(f"{display_name(name)}: {error}") from None
 
 
-def read_argument(name: str) -> str:
+def read_input_file(name: str) -> str:
     """Return the file's text. Raises CommandError if it can't be read."""
     try:
         return read_text(name)
     except OSError as error:
-        raise CommandError(f"cannot read {display_name(name)}: {error.strerror}", Exit.USAGE) from error
+        raise CommandError(f"cannot read {display_name(name)}: {error.strerror}", ExitCode.USAGE) from error
     except ValueError as error:
-        raise CommandError(str(error), Exit.USAGE) from error
+        raise CommandError(str(error), ExitCode.USAGE) from error

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from enum import StrEnum
 from typing import Any, NamedTuple, TypeVar
 
-from dkronpy.cli.base.terminal import Terminal, shortened, width, wrapped
+from dkronpy.cli.base.terminal import Terminal, measure_width, shorten_text, wrap_text
 
 _T = TypeVar("_T")
 _CONTROL_CHARACTER_PATTERN = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
@@ -24,20 +24,20 @@ _COLUMN_GAP = "  "
 _MIN_COLUMN_CHARS = 4
 
 
-class OutputError(Exception):
+class StdoutError(Exception):
     """Standard output can't be written; the cause is the OSError."""
 
 
-class Format(StrEnum):
+class OutputFormat(StrEnum):
     PRETTY = "pretty"
     TABULAR = "tabular"
     JSON = "json"
     YAML = "yaml"
 
     @property
-    def structured(self) -> bool:
+    def is_structured(self) -> bool:
         """Whether the API's objects themselves are printed."""
-        return self in (Format.JSON, Format.YAML)
+        return self in (OutputFormat.JSON, OutputFormat.YAML)
 
 
 class Column:
@@ -52,26 +52,26 @@ class Column:
         self,
         title: str,
         value: str | Callable[[Any], str],
-        rank: int = 0,
+        drop_rank: int = 0,
         style: str | Callable[[str], str] = "",
-        right: bool = False,
-        whole: bool = False,
-        least: int = 0,
+        align_right: bool = False,
+        keep_whole: bool = False,
+        min_width: int = 0,
     ) -> None:
         self.title = title
         self.value = value
-        self.rank = rank
+        self.drop_rank = drop_rank
         self.style = style
-        self.right = right
-        self.whole = whole
-        self.least = least
+        self.align_right = align_right
+        self.keep_whole = keep_whole
+        self.min_width = min_width
 
     def get_text(self, row: Any) -> str:
         value: str | list[str] = row[self.value] if isinstance(self.value, str) else self.value(row)
         return ", ".join(value) if isinstance(value, list) else value
 
 
-class Field(NamedTuple):
+class Detail(NamedTuple):
     """A labelled line in the pretty output of one object. It is left out if its text is empty."""
 
     title: str
@@ -104,21 +104,21 @@ def state_style(text: str) -> str:
     return _STYLES_BY_STATE.get(text.partition(" ")[0], "")
 
 
-def plain(text: str) -> str:
+def sanitize(text: str) -> str:
     """Escape control and text-direction characters, so that a value from outside fits on one line of a terminal."""
     if text.isprintable():
         return text
     return re.sub(_CONTROL_CHARACTER_PATTERN, lambda match: match[0].encode("unicode_escape").decode(), text)
 
 
-def cell(value: object) -> str:
+def format_cell(value: object) -> str:
     """Return the text of a tabular cell: empty for null, JSON for lists and objects."""
     if value is None:
         return ""
-    return plain(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+    return sanitize(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
 
 
-def pairs(values: Mapping[str, object] | None) -> str:
+def format_pairs(values: Mapping[str, object] | None) -> str:
     """Return a map on one line: `key=value, key=value`."""
     return ", ".join(f"{key}={value}" for key, value in (values or {}).items())
 
@@ -132,53 +132,53 @@ def _translate_write_errors() -> Generator[None]:
     try:
         yield
     except OSError as error:
-        raise OutputError(f"cannot write the output: {error.strerror}") from error
+        raise StdoutError(f"cannot write the output: {error.strerror}") from error
 
 
 class Output:
     """Standard output in one format."""
 
-    def __init__(self, form: Format) -> None:
-        self.form = form
+    def __init__(self, form: OutputFormat) -> None:
+        self.format = form
         self.terminal = Terminal()
 
-    def rows(self, rows: Iterable[Mapping[str, Any]], listing: Listing, empty: str) -> None:
+    def print_rows(self, rows: Iterable[Mapping[str, Any]], listing: Listing, empty: str) -> None:
         """Print a list of objects. The pretty format prints the message `empty` instead of an empty table."""
-        if self.form is Format.TABULAR:
-            self.line("\t".join(listing.keys))
+        if self.format is OutputFormat.TABULAR:
+            self.print_line("\t".join(listing.keys))
             for row in rows:
-                self.line("\t".join(cell(row.get(key)) for key in listing.keys))
-        elif self.form.structured:
-            self.data(list(rows))
+                self.print_line("\t".join(format_cell(row.get(key)) for key in listing.keys))
+        elif self.format.is_structured:
+            self.print_data(list(rows))
         elif listed := list(rows):
-            self._print_or_page(self.table(listed, listing.columns))
+            self._print_or_page(self.render_table(listed, listing.columns))
         else:
-            self.line(empty)
+            self.print_line(empty)
 
-    def fields(self, data: Mapping[str, Any], fields: Sequence[Field]) -> None:
+    def print_details(self, data: Mapping[str, Any], fields: Sequence[Detail]) -> None:
         """Print one object: `fields` in the pretty format, and `data` in all other formats."""
-        if self.form.structured:
-            self.data(data)
-        elif self.form is Format.TABULAR:
+        if self.format.is_structured:
+            self.print_data(data)
+        elif self.format is OutputFormat.TABULAR:
             for key, value in data.items():
-                self.line(f"{key}\t{cell(value)}")
+                self.print_line(f"{key}\t{format_cell(value)}")
         else:
             filled = [field for field in fields if field.text]
             margin = max(len(field.title) for field in filled) + len(_COLUMN_GAP)
             for title, text, style in filled:
-                head = self.styled(title, "bold") + " " * (margin - len(title))
-                for line in map(plain, text.split("\n")):
-                    for part in wrapped(line, max(self.terminal.size[0] - margin, _MIN_COLUMN_CHARS)):
-                        self.line(f"{head}{self.styled(part, style)}".rstrip())
+                head = self.apply_style(title, "bold") + " " * (margin - len(title))
+                for line in map(sanitize, text.split("\n")):
+                    for part in wrap_text(line, max(self.terminal.size[0] - margin, _MIN_COLUMN_CHARS)):
+                        self.print_line(f"{head}{self.apply_style(part, style)}".rstrip())
                         head = " " * margin
 
-    def done(self, data: object, message: str) -> None:
+    def print_result(self, data: object, message: str) -> None:
         """Print the result of a change: `data` in JSON and YAML, and `message` in the other formats."""
-        if self.form.structured:
-            self.data(data)
+        if self.format.is_structured:
+            self.print_data(data)
         else:
             for line in message.splitlines():
-                self.line(plain(line))
+                self.print_line(sanitize(line))
 
     def print_each(self, results: Iterable[_T], describe: Callable[[_T], str]) -> list[_T]:
         """Print and return the results of several changes, which are made as `results` is iterated."""
@@ -187,21 +187,21 @@ class Output:
             completed.extend(results)
         finally:
             # If one change fails, the user must still learn which ones were made before it.
-            self.done(completed, "\n".join(map(describe, completed)))
+            self.print_result(completed, "\n".join(map(describe, completed)))
         return completed
 
-    def data(self, data: object) -> None:
+    def print_data(self, data: object) -> None:
         """Print an object or a list as JSON or YAML."""
-        if self.form is Format.JSON:
+        if self.format is OutputFormat.JSON:
             self.write_utf8(json.dumps(data, ensure_ascii=False, indent=2) + "\n")
         else:
             from dkronpy.cli.base.yaml_output import to_yaml
 
             self.write_utf8(to_yaml(data))
 
-    def line(self, text: str = "", style: str = "") -> None:
+    def print_line(self, text: str = "", style: str = "") -> None:
         """Print a line of text. The style only shows on terminals."""
-        self.write(f"{self.styled(text, style)}\n")
+        self.write(f"{self.apply_style(text, style)}\n")
 
     def write(self, text: str) -> None:
         with _translate_write_errors():
@@ -221,15 +221,16 @@ class Output:
         with _translate_write_errors():
             sys.stdout.flush()
 
-    def styled(self, text: str, style: str) -> str:
+    def apply_style(self, text: str, style: str) -> str:
         """Apply a style to pretty output, if the terminal has colours."""
-        return self.terminal.styled(text, style) if self.form is Format.PRETTY else text
+        return self.terminal.apply_style(text, style) if self.format is OutputFormat.PRETTY else text
 
-    def table(self, rows: Sequence[Any], columns: Sequence[Column]) -> list[str]:
+    def render_table(self, rows: Sequence[Any], columns: Sequence[Column]) -> list[str]:
         """Return the lines of a table: a header and the rows, with as many columns as fit."""
-        cells = {column: [plain(column.get_text(row)) for row in rows] for column in columns}
-        widths = fit(
-            {column: texts for column, texts in cells.items() if not column.rank or any(texts)}, self.terminal.size[0]
+        cells = {column: [sanitize(column.get_text(row)) for row in rows] for column in columns}
+        widths = fit_columns(
+            {column: texts for column, texts in cells.items() if not column.drop_rank or any(texts)},
+            self.terminal.size[0],
         )
         lines = [
             _join_cells([self._render_cell(column.title, size, column, "bold") for column, size in widths.items()])
@@ -245,23 +246,23 @@ class Output:
     def _print_or_page(self, lines: Sequence[str]) -> None:
         """Print lines, through a pager if they don't fit on the terminal."""
         text = "".join(f"{line}\n" for line in lines)
-        if not (sys.stdout.isatty() and len(lines) >= self.terminal.size[1] and page(text)):
+        if not (sys.stdout.isatty() and len(lines) >= self.terminal.size[1] and show_in_pager(text)):
             self.write(text)
 
     def _render_cell(self, text: str, size: int, column: Column, style: str) -> str:
         """Shorten or pad a text to the width of its column."""
-        length = width(text)
+        length = measure_width(text)
         if length > size:
-            return self.styled(shortened(text, size), style)
+            return self.apply_style(shorten_text(text, size), style)
         space = " " * (size - length)
-        return space + self.styled(text, style) if column.right else self.styled(text, style) + space
+        return space + self.apply_style(text, style) if column.align_right else self.apply_style(text, style) + space
 
 
 def _join_cells(cells: Sequence[str]) -> str:
     return _COLUMN_GAP.join(cells).rstrip()
 
 
-def page(text: str) -> bool:
+def show_in_pager(text: str) -> bool:
     """Show a text in $PAGER, by default `less`. Return False, and print nothing, if there is no pager."""
     import shlex
     import shutil
@@ -285,22 +286,22 @@ def page(text: str) -> bool:
     return True
 
 
-def fit(cells: Mapping[Column, Sequence[str]], size: int) -> dict[Column, int]:
+def fit_columns(cells: Mapping[Column, Sequence[str]], size: int) -> dict[Column, int]:
     """Choose the columns that fit into `size` characters, and return their widths. Columns are dropped, the highest
     rank first, until shrinking can make the rest fit. Then the widest columns are shrunk."""
-    widths = {column: max(map(width, (column.title, *texts))) for column, texts in cells.items()}
+    widths = {column: max(map(measure_width, (column.title, *texts))) for column, texts in cells.items()}
     while True:
         excess = sum(widths.values()) + len(_COLUMN_GAP) * (len(widths) - 1) - size
-        highest_rank = max(column.rank for column in widths)
+        highest_rank = max(column.drop_rank for column in widths)
         # Columns without `min_width` only shrink once nothing is left to drop.
         minimums = {
-            column: column.least or _MIN_COLUMN_CHARS
+            column: column.min_width or _MIN_COLUMN_CHARS
             for column in widths
-            if column.least or not (highest_rank or column.whole)
+            if column.min_width or not (highest_rank or column.keep_whole)
         }
         if not highest_rank or excess <= sum(max(widths[column] - minimum, 0) for column, minimum in minimums.items()):
             break
-        widths = {column: chars for column, chars in widths.items() if column.rank < highest_rank}
+        widths = {column: chars for column, chars in widths.items() if column.drop_rank < highest_rank}
     while excess > 0 and (shrinkable := [column for column, minimum in minimums.items() if widths[column] > minimum]):
         widths[max(shrinkable, key=lambda column: widths[column])] -= 1
         excess -= 1

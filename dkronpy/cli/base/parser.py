@@ -9,13 +9,13 @@ from datetime import UTC, datetime
 from functools import cache
 from typing import Any, Final, TypeAlias, TypeVar
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Format, Output
-from dkronpy.cli.base.terminal import parse_when
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Output, OutputFormat
+from dkronpy.cli.base.terminal import parse_user_time
 
 _T = TypeVar("_T")
-Subcommands: TypeAlias = "argparse._SubParsersAction[Parser]"
-Run: TypeAlias = "Callable[[Context, argparse.Namespace], int | None]"
+Subcommands: TypeAlias = "argparse._SubParsersAction[CommandParser]"
+CommandHandler: TypeAlias = "Callable[[CommandContext, argparse.Namespace], int | None]"
 """The function that carries out a command. It returns an exit code, or None for success."""
 
 
@@ -25,7 +25,7 @@ def _skip_translation(text: str | None) -> str | None:
 
 # Replace argparse's gettext function, which would search 350 times for translations that Python doesn't ship.
 vars(argparse)["_"] = _skip_translation
-EXITS: Final = """exit codes:
+EXIT_CODES_HELP: Final = """exit codes:
   0  success
   1  the server rejected the request, or failed
   2  the command line or a file is invalid
@@ -44,12 +44,12 @@ _DKRON_PRO_COMMAND_HINTS: Final = {
 """Advice for users who type a command that only Dkron Pro, the commercial edition of Dkron, has."""
 
 
-class Parser(argparse.ArgumentParser):
+class CommandParser(argparse.ArgumentParser):
     """An argument parser that accepts options between positional arguments, lists subcommands in sections, and suggests
     corrections for typos. An error shows the usage of the subcommand that it concerns."""
 
     commands: Subcommands | None = None
-    described: Callable[[], Parser] | None = None
+    build_help_parser: Callable[[], CommandParser] | None = None
     """For a command that takes its arguments unparsed: builds a parser that describes them for help and completion."""
     sections: Mapping[str, Iterable[str]] | None = None
     """The names of the subcommands under each heading of the help; None for a single section."""
@@ -62,7 +62,7 @@ class Parser(argparse.ArgumentParser):
 
     def print_help(self, file: object = None) -> None:
         """Print the help. Raises StdoutError if it can't be written."""
-        output = Output(Format.PRETTY)
+        output = Output(OutputFormat.PRETTY)
         output.write(self.format_help())
         output.flush()
 
@@ -71,8 +71,8 @@ class Parser(argparse.ArgumentParser):
     ) -> argparse.Namespace:
         parsed, unparsed = self.parse_known_args(args, namespace)
         if unparsed:
-            command: Parser = parsed.parser
-            command.error(command.unknown(unparsed[0]))
+            command: CommandParser = parsed.parser
+            command.error(command.explain_unknown_word(unparsed[0]))
         return parsed
 
     def parse_known_args(  # pyrefly: ignore
@@ -108,10 +108,10 @@ class Parser(argparse.ArgumentParser):
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.nargs == argparse.PARSER and value not in (action.choices or ()):
-            self.error(self.unknown(value))
+            self.error(self.explain_unknown_word(value))
         super()._check_value(action, value)
 
-    def unknown(self, word: str) -> str:
+    def explain_unknown_word(self, word: str) -> str:
         """Return the error message for an unknown option or command, with a suggestion if there is a similar one."""
         from difflib import get_close_matches
 
@@ -138,9 +138,9 @@ def make_parser(
     details: str = "",
     examples: Sequence[str] = (),
     parents: Sequence[argparse.ArgumentParser] = (),
-) -> Parser:
+) -> CommandParser:
     """Return a parser for a command that is not added with `add_command`."""
-    return Parser(prog=prog, parents=parents, **_build_parser_settings(summary, details, examples))
+    return CommandParser(prog=prog, parents=parents, **_build_parser_settings(summary, details, examples))
 
 
 def _build_parser_settings(summary: str, details: str, examples: Sequence[str]) -> dict[str, Any]:
@@ -155,10 +155,10 @@ def _build_parser_settings(summary: str, details: str, examples: Sequence[str]) 
 
 
 @cache
-def global_options() -> Parser:
+def global_options() -> CommandParser:
     """Return the options that are allowed both before and after the command. They have no defaults, because a
     subcommand's default would overwrite a value that was given before it."""
-    options = Parser(add_help=False, argument_default=argparse.SUPPRESS, allow_abbrev=False)
+    options = CommandParser(add_help=False, argument_default=argparse.SUPPRESS, allow_abbrev=False)
     group = options.add_argument_group("global options")
     group.add_argument(
         "--api", metavar="URL", help="the server's address (default: $DKRON_API_URL, or http://127.0.0.1:8080)"
@@ -171,7 +171,7 @@ def global_options() -> Parser:
         group.add_argument(option, metavar="FILE", help=f"{summary} (default: ${variable})")
     group.add_argument(
         "--format",
-        choices=[form.value for form in Format],
+        choices=[form.value for form in OutputFormat],
         help="the output format (default: pretty on a terminal, else tabular)",
     )
     return options
@@ -193,11 +193,11 @@ def add_group(
     return add_subcommands(group)
 
 
-def print_help(_context: Context, arguments: argparse.Namespace) -> None:
+def print_help(_context: CommandContext, arguments: argparse.Namespace) -> None:
     arguments.parser.print_help()
 
 
-def add_subcommands(parser: Parser) -> Subcommands:
+def add_subcommands(parser: CommandParser) -> Subcommands:
     """Let a command have subcommands, and return their container. Called without one, the command prints its help."""
     parser.set_defaults(run=print_help)
     parser.commands = parser.add_subparsers(metavar="COMMAND", prog=parser.prog)
@@ -205,11 +205,17 @@ def add_subcommands(parser: Parser) -> Subcommands:
 
 
 def add_command(
-    commands: Subcommands, name: str, run: Run, summary: str, *, more: str = "", examples: Sequence[str] = ()
+    commands: Subcommands,
+    name: str,
+    run: CommandHandler,
+    summary: str,
+    *,
+    details: str = "",
+    examples: Sequence[str] = (),
 ) -> argparse.ArgumentParser:
     """Add a command. `summary` appears in lists of commands, and the command's own help continues with `details`."""
     command = commands.add_parser(
-        name, help=summary, parents=[global_options()], **_build_parser_settings(summary, more, examples)
+        name, help=summary, parents=[global_options()], **_build_parser_settings(summary, details, examples)
     )
     command.set_defaults(run=run)
     return command
@@ -220,12 +226,12 @@ def add_repeatable(command: argparse._ActionsContainer, option: str, metavar: st
     command.add_argument(option, metavar=metavar, action="append", help=f"{help}; repeatable", **settings)
 
 
-def add_pairs(command: argparse._ActionsContainer, option: str, help: str, metavar: str = "KEY=VALUE") -> None:
+def add_pair_option(command: argparse._ActionsContainer, option: str, help: str, metavar: str = "KEY=VALUE") -> None:
     """Add a repeatable option that takes a key and a value."""
-    add_repeatable(command, option, metavar, help, type=pair, default=[])
+    add_repeatable(command, option, metavar, help, type=parse_pair, default=[])
 
 
-def add_escalation(command: argparse._ActionsContainer) -> None:
+def add_escalation_options(command: argparse._ActionsContainer) -> None:
     """Add the options that say which channels are notified if nobody acknowledges a failure."""
     add_repeatable(command, "--escalate-to", "CHANNEL", "who is told if nobody takes a failure")
     command.add_argument("--escalate-after", metavar="DURATION", help="how long after the message (default: 30m)")
@@ -244,12 +250,12 @@ def argument_type(parse: Callable[[str], _T]) -> Callable[[str], _T]:
 
 
 @argument_type
-def when(text: str) -> str:
+def parse_time(text: str) -> str:
     """Convert a time such as `2026-11-21T07:30`, `2h` (ago) or `+2h` to RFC 3339."""
-    return parse_when(text, datetime.now(UTC))
+    return parse_user_time(text, datetime.now(UTC))
 
 
-def pair(text: str) -> tuple[str, str]:
+def parse_pair(text: str) -> tuple[str, str]:
     """Parse a KEY=VALUE argument."""
     key, equals, value = text.partition("=")
     if not key or not equals:
@@ -257,7 +263,7 @@ def pair(text: str) -> tuple[str, str]:
     return key, value
 
 
-def count(text: str) -> int:
+def parse_count(text: str) -> int:
     """Parse a whole number, at least 0 and of at most 63 bits."""
     if not (text.isascii() and text.isdigit() and len(text) < 20 and int(text) < 2**63):
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least 0")

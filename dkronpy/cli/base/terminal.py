@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Any, Final, Self, TypeVar
 
-from dkronpy.core.values.units import parse_period, show_span
+from dkronpy.core.values.units import format_approximate_duration, parse_period
 
 # ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
 
@@ -40,33 +40,33 @@ class Terminal:
         return columns or measured[0] or _FALLBACK_SIZE[0], lines or measured[1] or _FALLBACK_SIZE[1]
 
     @cached_property
-    def colours(self) -> bool:
+    def has_colours(self) -> bool:
         if os.environ.get("NO_COLOR"):
             return False
         return bool(os.environ.get("FORCE_COLOR")) or (
             sys.stdout.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
         )
 
-    def styled(self, text: str, style: str) -> str:
+    def apply_style(self, text: str, style: str) -> str:
         """Apply a style if the terminal has colours."""
-        return f"\x1b[{_ANSI_STYLE_CODES[style]}m{text}\x1b[0m" if style and text and self.colours else text
+        return f"\x1b[{_ANSI_STYLE_CODES[style]}m{text}\x1b[0m" if style and text and self.has_colours else text
 
 
-def width(text: str) -> int:
+def measure_width(text: str) -> int:
     """Return how many columns a text takes."""
     return len(text) if text.isascii() else sum(map(_measure_character, text))
 
 
-def shortened(text: str, size: int) -> str:
+def shorten_text(text: str, size: int) -> str:
     """Return the start of a text and an ellipsis, in exactly `size` columns."""
     start = text[: _count_fitting_characters(text, size - 1)]
-    return f"{start}…{' ' * (size - 1 - width(start))}"
+    return f"{start}…{' ' * (size - 1 - measure_width(start))}"
 
 
-def wrapped(text: str, size: int) -> list[str]:
+def wrap_text(text: str, size: int) -> list[str]:
     """Break a line of text into lines of at most `size` columns, between words if possible."""
     lines: list[str] = []
-    while width(text) > size:
+    while measure_width(text) > size:
         end = max(_count_fitting_characters(text, size), 1)
         blank = text.rfind(" ", 0, end + 1)
         if text[: max(blank, 0)].strip():
@@ -101,7 +101,7 @@ _PROGRESS_INTERVAL_SECONDS: Final = 0.2
 T = TypeVar("T")
 
 
-class Progress:
+class ProgressLine:
     """Shows a counter while the `with` block runs, and clears the line at its end."""
 
     def __init__(self, label: str) -> None:
@@ -121,7 +121,7 @@ class Progress:
             self._last_update_seconds = time.monotonic()
             self._show(f"{self._label} {done}" + (f"/{total}" if total is not None else ""))
 
-    def count(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
+    def track(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
         """Yield the items, and advance the counter for each. The count continues across calls."""
         for item in items:
             yield item
@@ -137,10 +137,10 @@ class Progress:
 
 # ---- Parse times on the command line, and format times and durations for people.
 
-WHEN = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), or now"
+TIME_FORMATS_HELP = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), or now"
 
 
-def parse_when(text: str, now: datetime) -> str:
+def parse_user_time(text: str, now: datetime) -> str:
     """Parse a time in one of the forms of `TIME_FORMATS_HELP`, and return it as RFC 3339 in UTC. Raises ValueError."""
     stripped = text.strip()
     try:
@@ -154,42 +154,44 @@ def parse_when(text: str, now: datetime) -> str:
             time = now - _parse_timedelta(stripped.removeprefix("-"))
         return time.astimezone(UTC).isoformat().replace("+00:00", "Z")
     except (ValueError, OverflowError) as error:
-        raise ValueError(f"{text!r} is not a time: write {WHEN}") from error
+        raise ValueError(f"{text!r} is not a time: write {TIME_FORMATS_HELP}") from error
 
 
 def _parse_timedelta(text: str) -> timedelta:
     return timedelta(microseconds=parse_period(text) // 1000)
 
 
-def show_time(text: str | None) -> str:
+def format_time(text: str | None) -> str:
     """Format an RFC 3339 time to the second in this machine's time zone; `-` for none."""
     return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M:%S}" if text else "-"
 
 
-def show_relative(text: str | None, now: datetime) -> str:
+def format_relative(text: str | None, now: datetime) -> str:
     """Format an RFC 3339 time relative to now: `in 5m`, `2h 5m ago`; `-` for none."""
     if not text:
         return "-"
     seconds = (datetime.fromisoformat(text) - now).total_seconds()
     if abs(seconds) < 1:
         return "now"
-    return f"in {show_span(seconds)}" if seconds > 0 else f"{show_span(-seconds)} ago"
+    return (
+        f"in {format_approximate_duration(seconds)}" if seconds > 0 else f"{format_approximate_duration(-seconds)} ago"
+    )
 
 
 def format_moment(text: str | None, now: datetime) -> str:
     """Format an RFC 3339 time in both ways: `2026-11-21 15:00:00 (in 2h)`; empty for none."""
-    return f"{show_time(text)} ({show_relative(text, now)})" if text else ""
+    return f"{format_time(text)} ({format_relative(text, now)})" if text else ""
 
 
-def show_elapsed(start: str | None, end: str | None, now: datetime) -> str:
+def format_elapsed(start: str | None, end: str | None, now: datetime) -> str:
     """Format how long something took, or has taken so far."""
     if not start:
         return "-"
     until = datetime.fromisoformat(end) if end else now
-    return show_span(max(0.0, (until - datetime.fromisoformat(start)).total_seconds()))
+    return format_approximate_duration(max(0.0, (until - datetime.fromisoformat(start)).total_seconds()))
 
 
-def show_blackout(blackout: dict[str, str]) -> str:
+def format_blackout(blackout: dict[str, str]) -> str:
     """Format a period without runs or notifications. It either recurs by a schedule, or has a start and an end."""
     if blackout.get("schedule"):
         zone = f" ({blackout['timezone']})" if blackout.get("timezone") else ""
@@ -197,6 +199,6 @@ def show_blackout(blackout: dict[str, str]) -> str:
     return f"{blackout.get('start')} to {blackout.get('end')}"
 
 
-def show_escalation(escalation: dict[str, Any] | None) -> str:
+def format_escalation(escalation: dict[str, Any] | None) -> str:
     """Say which channels are notified if nobody acknowledges a failure; empty without an escalation."""
     return f"to {', '.join(escalation['to'])} if nobody takes it within {escalation['after']}" if escalation else ""

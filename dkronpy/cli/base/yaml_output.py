@@ -7,7 +7,7 @@ from typing import Final
 
 import yaml
 
-from dkronpy.util.files.documents import RESOLVERS, UNSEEN
+from dkronpy.util.files.documents import INVISIBLE_CHARS, SCALAR_RESOLVERS
 
 _Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
@@ -27,7 +27,7 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
     style = None
     if "\n" in text:
         style = "|"
-    elif text.strip(UNSEEN) != text:
+    elif text.strip(INVISIBLE_CHARS) != text:
         style = '"'  # quotes protect invisible characters at either end
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
@@ -35,5 +35,5 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
 _BlockDumper.add_representer(str, _represent_text)
 _BlockDumper.add_multi_representer(StrEnum, lambda dumper, choice: _represent_text(dumper, choice.value))
 # The dumper must quote every text that dkronpy's YAML reader would take for another type, such as a number.
-for _kind, _pattern, _first in RESOLVERS:
+for _kind, _pattern, _first in SCALAR_RESOLVERS:
     _BlockDumper.add_implicit_resolver(f"tag:yaml.org,2002:{_kind}", _pattern, _first)

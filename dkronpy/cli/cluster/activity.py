@@ -6,14 +6,20 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Format, Listing, cell, plain, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, count, when
-from dkronpy.cli.base.terminal import show_time
-from dkronpy.cli.cluster.activity_export import KEYS, VALUE_KEYS, by_field, csv_lines, json_line
-from dkronpy.cli.runs.logs import looks
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.values.times import rfc3339
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, format_cell, sanitize, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.terminal import format_time
+from dkronpy.cli.cluster.activity_export import (
+    EVENT_KEYS,
+    VALUE_KEYS,
+    format_csv_lines,
+    format_json_line,
+    split_by_field,
+)
+from dkronpy.cli.runs.logs import poll
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 
 if TYPE_CHECKING:
@@ -31,7 +37,7 @@ def add_commands(commands: Subcommands) -> None:
         "activity",
         list_activity,
         "show who did or tried what, newest first",
-        more="Runs, links, pings and backfills have the name of their job.",
+        details="Runs, links, pings and backfills have the name of their job.",
         examples=[
             "dkron activity --since 1d --by anna",
             "dkron activity --refused",
@@ -41,13 +47,16 @@ def add_commands(commands: Subcommands) -> None:
         ],
     )
     command.add_argument(
-        "--since", metavar="TIME", type=when, help="only since this time: RFC 3339, local time, or 2h for two hours ago"
+        "--since",
+        metavar="TIME",
+        type=parse_time,
+        help="only since this time: RFC 3339, local time, or 2h for two hours ago",
     )
-    command.add_argument("--until", metavar="TIME", type=when, help="only until this time")
+    command.add_argument("--until", metavar="TIME", type=parse_time, help="only until this time")
     command.add_argument("--by", metavar="WHO", help="only what this token or node did")
     command.add_argument("--from", metavar="ADDR", help="only from this address")
     for option, choices, about in (
-        ("--action", Action, "only this action"),
+        ("--action", AuditAction, "only this action"),
         ("--kind", ObjectKind, "only this kind of object"),
     ):
         names = [str(choice) for choice in choices]
@@ -72,34 +81,34 @@ def add_commands(commands: Subcommands) -> None:
     command.add_argument(
         "--limit",
         metavar="N",
-        type=count,
+        type=parse_count,
         help=f"how many; 0 means all (default: {_DEFAULT_EVENT_LIMIT}, or all with --export)",
     )
 
 
 _EVENT_COLUMNS = (
-    Column("TIME", lambda event: show_time(event["at"]), whole=True),
-    Column("WHO", "by", least=10),
-    Column("FROM", lambda event: event.get("from", ""), rank=3),
-    Column("ACTION", lambda event: event["action"] + _format_repetitions(event), style=state_style, whole=True),
-    Column("WHAT", lambda event: f"{event['kind']} {event['name']}".rstrip(), least=12),
+    Column("TIME", lambda event: format_time(event["at"]), keep_whole=True),
+    Column("WHO", "by", min_width=10),
+    Column("FROM", lambda event: event.get("from", ""), drop_rank=3),
+    Column("ACTION", lambda event: event["action"] + _format_repetitions(event), style=state_style, keep_whole=True),
+    Column("WHAT", lambda event: f"{event['kind']} {event['name']}".rstrip(), min_width=12),
 )
 _LISTING = Listing(
     (
         *_EVENT_COLUMNS,
-        Column("DETAIL", lambda event: _summarize_event(event), rank=1, least=10),
-        Column("RUN", lambda event: event["execution"] or event["run_id"], rank=2),
+        Column("DETAIL", lambda event: _summarize_event(event), drop_rank=1, min_width=10),
+        Column("RUN", lambda event: event["execution"] or event["run_id"], drop_rank=2),
     ),
-    KEYS,
+    EVENT_KEYS,
 )
 _VALUES_LISTING = Listing(
     (
         *_EVENT_COLUMNS,
-        Column("FIELD", "field", whole=True),
-        Column("OLD", lambda row: cell(row.get("old"))),
-        Column("NEW", lambda row: cell(row.get("new"))),
-        Column("DETAIL", lambda row: "" if row["field"] else row["detail"], rank=2, least=12),
-        Column("CUT", lambda row: "yes" if row.get("cut") else "", rank=1),
+        Column("FIELD", "field", keep_whole=True),
+        Column("OLD", lambda row: format_cell(row.get("old"))),
+        Column("NEW", lambda row: format_cell(row.get("new"))),
+        Column("DETAIL", lambda row: "" if row["field"] else row["detail"], drop_rank=2, min_width=12),
+        Column("CUT", lambda row: "yes" if row.get("cut") else "", drop_rank=1),
     ),
     VALUE_KEYS,
 )
@@ -109,22 +118,24 @@ def _summarize_event(event: Mapping[str, Any]) -> str:
     """Return an audit event's detail text and its changed values on one line."""
     parts = [f"{field}: {_format_change(event, **values)}" for field, values in event.get("changes", {}).items()]
     # For changes and for tokens, the detail text would only repeat what the values show.
-    if event["detail"] and not (parts and (event["action"] == Action.CHANGED or event["kind"] == ObjectKind.TOKEN)):
+    if event["detail"] and not (
+        parts and (event["action"] == AuditAction.CHANGED or event["kind"] == ObjectKind.TOKEN)
+    ):
         parts.insert(0, event["detail"])
     return "; ".join(parts) + (" (cut)" if event.get("cut") else "")
 
 
 def _format_change(event: Mapping[str, Any], old: object, new: object) -> str:
-    if event["action"] == Action.CHANGED:
-        return f"{cell(old) or 'none'} → {cell(new) or 'none'}"
-    return cell(old if new is None else new)
+    if event["action"] == AuditAction.CHANGED:
+        return f"{format_cell(old) or 'none'} → {format_cell(new) or 'none'}"
+    return format_cell(old if new is None else new)
 
 
 def _format_repetitions(event: Mapping[str, Any]) -> str:
     return f" ({event['count']} times)" if event.get("count", 1) > 1 else ""
 
 
-def list_activity(context: Context, arguments: Namespace) -> None:
+def list_activity(context: CommandContext, arguments: Namespace) -> None:
     query = {name: value for name in _FILTER_OPTIONS if (value := getattr(arguments, name))}
     if arguments.refused:
         query["allowed"] = "false"
@@ -140,25 +151,25 @@ def list_activity(context: Context, arguments: Namespace) -> None:
     if "job_values" in query:
         events = _warn_if_values_missing(context, events)
     if arguments.export:
-        for line in csv_lines(events) if arguments.export == "csv" else map(json_line, events):
+        for line in format_csv_lines(events) if arguments.export == "csv" else map(format_json_line, events):
             output.write_utf8(line)
-    elif arguments.values and not output.form.structured:
-        output.rows(by_field(events), _VALUES_LISTING, "No activity.")
+    elif arguments.values and not output.format.is_structured:
+        output.print_rows(split_by_field(events), _VALUES_LISTING, "No activity.")
     else:
-        output.rows(events, _LISTING, "No activity.")
+        output.print_rows(events, _LISTING, "No activity.")
 
 
-def _warn_if_values_missing(context: Context, events: Iterator[Act]) -> Iterator[Act]:
+def _warn_if_values_missing(context: CommandContext, events: Iterator[Act]) -> Iterator[Act]:
     for index, event in enumerate(events):
         if not index and "changes" not in event:
             context.note("dkron: this server's release shows no old and new values: upgrade it, or ask another one")
         yield event
 
 
-def _follow(context: Context, query: dict[str, str], limit: int) -> None:
+def _follow(context: CommandContext, query: dict[str, str], limit: int) -> None:
     """Print new audit events as they are recorded, until interrupted."""
-    if context.output.form is Format.TABULAR:
-        context.output.line("\t".join(_LISTING.keys))
+    if context.output.format is OutputFormat.TABULAR:
+        context.output.print_line("\t".join(_LISTING.keys))
     printed_ids = set[str]()
 
     def show(events: list[Act]) -> None:
@@ -170,23 +181,23 @@ def _follow(context: Context, query: dict[str, str], limit: int) -> None:
             printed_ids.clear()
             printed_ids.update(event["id"] for event in events)
             # The first 20 digits of an event's id are its time in nanoseconds.
-            query["since"] = rfc3339(int(events[0]["id"][:20]) - _FOLLOW_OVERLAP_NS)
+            query["since"] = format_rfc3339(int(events[0]["id"][:20]) - _FOLLOW_OVERLAP_NS)
 
     show(list(context.client.activity(query, limit=limit)))
     query.setdefault("since", context.now.isoformat())
-    for events in looks(lambda: list(context.client.activity(query))):
+    for events in poll(lambda: list(context.client.activity(query))):
         show(events)
 
 
-def _print_event(context: Context, event: Mapping[str, Any]) -> None:
+def _print_event(context: CommandContext, event: Mapping[str, Any]) -> None:
     output = context.output
-    match output.form:
-        case Format.PRETTY:
+    match output.format:
+        case OutputFormat.PRETTY:
             texts = [column.get_text(event) for column in _LISTING.columns]
-            output.line("  ".join(plain(text) for text in texts if text))
-        case Format.TABULAR:
-            output.line("\t".join(cell(event.get(key)) for key in _LISTING.keys))
-        case Format.JSON:
-            output.write_utf8(json_line(event))
-        case Format.YAML:
-            output.data([event])
+            output.print_line("  ".join(sanitize(text) for text in texts if text))
+        case OutputFormat.TABULAR:
+            output.print_line("\t".join(format_cell(event.get(key)) for key in _LISTING.keys))
+        case OutputFormat.JSON:
+            output.write_utf8(format_json_line(event))
+        case OutputFormat.YAML:
+            output.print_data([event])

@@ -9,16 +9,16 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from dkronpy.cli.base.output import cell
+from dkronpy.cli.base.output import format_cell
 
-KEYS: Final = ("at", "by", "action", "kind", "name", "run_id", "execution", "detail", "from", "allowed", "count")
-VALUE_KEYS: Final = (*KEYS, "field", "old", "new", "cut", "id")
+EVENT_KEYS: Final = ("at", "by", "action", "kind", "name", "run_id", "execution", "detail", "from", "allowed", "count")
+VALUE_KEYS: Final = (*EVENT_KEYS, "field", "old", "new", "cut", "id")
 """The keys of the rows that `split_by_field` yields."""
 _FORMULA_START_PATTERN: Final = re.compile(r"(?:^|(?<=;))(?=[\s\"]*[=+\-@＝＋－＠])")
 """Matches where a spreadsheet could see the start of a formula. In many locales, a semicolon also starts a new cell."""
 
 
-def by_field(events: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+def split_by_field(events: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
     """Yield a row for each field that an event changed. An event without changed fields yields one row."""
     for event in events:
         changes: Mapping[str, Any] = event.get("changes") or {"": {}}
@@ -26,16 +26,16 @@ def by_field(events: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]
             yield {**event, "field": field, **values}
 
 
-def json_line(event: Mapping[str, Any]) -> str:
+def format_json_line(event: Mapping[str, Any]) -> str:
     return json.dumps(event, ensure_ascii=False) + "\n"
 
 
-def csv_lines(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+def format_csv_lines(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
     """Yield a header, and the rows of `split_by_field`."""
     yield _format_csv_line(VALUE_KEYS)
-    for row in by_field(events):
+    for row in split_by_field(events):
         # The values come from users. An apostrophe keeps a spreadsheet from running them as formulas.
-        yield _format_csv_line(_FORMULA_START_PATTERN.sub("'", cell(row.get(key))) for key in VALUE_KEYS)
+        yield _format_csv_line(_FORMULA_START_PATTERN.sub("'", format_cell(row.get(key))) for key in VALUE_KEYS)
 
 
 def _format_csv_line(cells: Iterable[str]) -> str:

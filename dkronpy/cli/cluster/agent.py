@@ -8,8 +8,8 @@ from argparse import Namespace
 from typing import Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.parser import Parser, Subcommands, make_parser
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser
 
 _HELP_SUMMARY: Final = "run a node; with --server it is also a server"
 _HELP_DETAILS: Final = """\
@@ -31,7 +31,7 @@ def add_commands(commands: Subcommands) -> None:
     add_agent_command(commands, "agent", run_agent, _HELP_SUMMARY, _build_help_parser, "agent_arguments")
 
 
-def _build_help_parser() -> Parser:
+def _build_help_parser() -> CommandParser:
     from dkronpy.cluster.config import add_agent_arguments
 
     parser = make_parser("dkron agent", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
@@ -39,7 +39,7 @@ def _build_help_parser() -> Parser:
     return parser
 
 
-def run_agent(_context: Context, arguments: Namespace) -> int:
+def run_agent(_context: CommandContext, arguments: Namespace) -> int:
     """Run the node until it is stopped. Returns its exit code."""
     from dkronpy.cli.cluster.agent_requirements import check_requirements
     from dkronpy.cluster import config
@@ -56,4 +56,4 @@ def run_agent(_context: Context, arguments: Namespace) -> int:
 
     from dkronpy import agent
 
-    return agent.run(loaded, reload=lambda: config.load(options, os.environ), hung_up=lambda: bool(early_hangups))
+    return agent.run(loaded, reload=lambda: config.load(options, os.environ), had_sighup=lambda: bool(early_hangups))

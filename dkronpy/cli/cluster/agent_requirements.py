@@ -45,10 +45,10 @@ def check_requirements(settings: Settings) -> None:
 
 def _check_capabilities() -> None:
     """Check that the agent can keep jobs from inheriting its Linux capabilities."""
-    from dkronpy.runner.system.rights import withhold
+    from dkronpy.runner.system.capabilities import disable_inheritance
 
     try:
-        withhold()
+        disable_inheritance()
     except OSError as error:
         raise CommandError(
             f"the agent can't keep its capabilities from jobs ({error.strerror}): allow the system calls capget and "

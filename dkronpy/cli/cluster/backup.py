@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Parser, Subcommands, make_parser
-from dkronpy.cli.base.terminal import Progress
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser
+from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings
-    from dkronpy.storage.backup.file import End
-    from dkronpy.storage.catalog.writers.secrets import Sealing
+    from dkronpy.storage.backup.file import BackupTrailer
+    from dkronpy.storage.catalog.writers.secrets import SecretCipher
     from dkronpy.storage.history.contract import History
     from dkronpy.storage.store.contract import Store
 
@@ -49,95 +49,95 @@ def add_commands(commands: Subcommands) -> None:
     add_agent_command(commands, "restore", run_restore, _RESTORE_SUMMARY, _build_restore_help)
 
 
-def _build_backup_help() -> Parser:
-    from dkronpy.cluster.config import Group, add_agent_arguments
+def _build_backup_help() -> CommandParser:
+    from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
     parser = make_parser("dkron backup", _BACKUP_SUMMARY, _BACKUP_DETAILS, ["dkron backup cluster.dkron"])
     parser.add_argument("file", metavar="FILE")
-    add_agent_arguments(parser, [Group.STORAGE])
+    add_agent_arguments(parser, [SettingGroup.STORAGE])
     return parser
 
 
-def _build_restore_help() -> Parser:
-    from dkronpy.cluster.config import Group, add_agent_arguments
+def _build_restore_help() -> CommandParser:
+    from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
     example = "dkron restore cluster.dkron --backend etcd …"
     parser = make_parser("dkron restore", _RESTORE_SUMMARY, _RESTORE_DETAILS, [example])
     parser.add_argument("file", metavar="FILE")
     parser.add_argument(_OVERWRITE_FLAG, action="store_true", help="empty the store and the history first")
     parser.add_argument(_PAUSED_FLAG, action="store_true", help="run no job and notify nobody until `dkron unpause`")
-    add_agent_arguments(parser, [Group.STORAGE])
+    add_agent_arguments(parser, [SettingGroup.STORAGE])
     return parser
 
 
-def run_backup(context: Context, arguments: Namespace) -> None:
+def run_backup(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
-    from dkronpy.agent.stores import membership_of
-    from dkronpy.cluster.replication.files import Stage
+    from dkronpy.agent.stores import read_membership
+    from dkronpy.cluster.replication.data_directory import StoreStage
     from dkronpy.storage.backup.file import BackupWriter
-    from dkronpy.storage.backup.take import PAGE, WHOLE, take
+    from dkronpy.storage.backup.take import PAGE_ENTRIES, UNLIMITED_PAGE_ENTRIES, take_backup
     from dkronpy.storage.catalog.keys import Keys
     from dkronpy.storage.store.embedded.store import SqliteStore
 
     path, settings = _parse_arguments("backup", arguments.words)
 
-    async def work(store: Store, history: History) -> End:
-        with BackupWriter(path) as writer, Progress("lines written:") as progress:
-            await take(
+    async def work(store: Store, history: History) -> BackupTrailer:
+        with BackupWriter(path) as writer, ProgressLine("lines written:") as progress:
+            await take_backup(
                 store,
                 history,
                 Keys(settings.keyspace, FEATURE_KINDS),
                 writer.write,
                 backend=settings.backend,
                 now=time.time_ns(),
-                page=WHOLE if isinstance(store, SqliteStore) else PAGE,
+                page=UNLIMITED_PAGE_ENTRIES if isinstance(store, SqliteStore) else PAGE_ENTRIES,
                 progress=progress.update,
             )
             return writer.finish()
 
-    async def back_up() -> End:
+    async def back_up() -> BackupTrailer:
         # The stage says whether this server has no store yet, has its own, or is a member of the embedded etcd cluster.
-        stage = membership_of(settings).stage
-        if stage is Stage.NEW:
-            raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
-        if stage is Stage.MEMBER:
+        stage = read_membership(settings).stage
+        if stage is StoreStage.NEW:
+            raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", ExitCode.USAGE)
+        if stage is StoreStage.MEMBER:
             return await _with_member_storage(context, settings, work)
         return await _with_storage(settings, work)
 
     trailer = _run(back_up())
-    context.output.done(
+    context.output.print_result(
         {"file": str(path), "values": trailer.values, "executions": trailer.executions, "sha256": trailer.sha256},
         f"Backed up {trailer.values} keys and {trailer.executions} executions to {path}.",
     )
 
 
 async def _with_member_storage(
-    context: Context, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]
+    context: CommandContext, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]
 ) -> _T:
     """Call `work` with the storage of a server that runs an embedded etcd. If etcd is down, use a copy of its files."""
     from tempfile import TemporaryDirectory
 
-    from dkronpy.cluster.replication.files import DataDirectory
-    from dkronpy.cluster.replication.snapshots import pages_on_disk, write_store
+    from dkronpy.cluster.replication.data_directory import DataDirectory
+    from dkronpy.cluster.replication.snapshots import read_pages_from_disk, write_store
     from dkronpy.core.model.faults import StartError
-    from dkronpy.storage.store.contract import Unavailable
+    from dkronpy.storage.store.contract import StoreUnavailableError
     from dkronpy.storage.store.embedded.store import SqliteStore
 
     try:
         return await _with_storage(settings, work)
     except StartError as error:
-        if not isinstance(error.__cause__, Unavailable):
+        if not isinstance(error.__cause__, StoreUnavailableError):
             raise
     with TemporaryDirectory(dir=settings.data_dir) as folder:
-        copy = await write_store(Path(folder), pages_on_disk(DataDirectory(settings.data_dir)))
+        copy = await write_store(Path(folder), read_pages_from_disk(DataDirectory(settings.data_dir)))
         context.note("dkron: this server is stopped, so the backup lacks what other servers have stored since")
         return await _with_storage(settings, work, SqliteStore(copy))
 
 
-def run_restore(context: Context, arguments: Namespace) -> None:
+def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
-    from dkronpy.agent.restore_checks import lacks, unreadable
-    from dkronpy.agent.startup import lock, private_directory
+    from dkronpy.agent.restore_checks import find_missing_references, find_undecryptable
+    from dkronpy.agent.startup import create_private_directory, lock_data_directory
     from dkronpy.cluster.config import Backend
     from dkronpy.storage.backup.restore import restore
     from dkronpy.storage.catalog.keys import Keys
@@ -149,18 +149,22 @@ def run_restore(context: Context, arguments: Namespace) -> None:
 
     async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
         keys, encryption = Keys(settings.keyspace, FEATURE_KINDS), _load_encryption_keys(settings)
-        with Progress("lines restored:") as progress:
+        with ProgressLine("lines restored:") as progress:
             line_count = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
             )
-        return line_count, await unreadable(store, keys, encryption), await lacks(store, keys, settings)
+        return (
+            line_count,
+            await find_undecryptable(store, keys, encryption),
+            await find_missing_references(store, keys, settings),
+        )
 
     async def restore_exclusively() -> tuple[int, list[str], list[str]]:
         if settings.backend is not Backend.EMBEDDED:
             return await _with_storage(settings, work)
-        private_directory(settings.data_dir)
+        create_private_directory(settings.data_dir)
         # The lock ensures that no server uses the data directory during the restore.
-        with lock(settings.data_dir):
+        with lock_data_directory(settings.data_dir):
             _leave_cluster(settings, path, overwrite=overwrite)
             return await _with_storage(settings, work)
 
@@ -169,7 +173,7 @@ def run_restore(context: Context, arguments: Namespace) -> None:
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
     result = {"file": str(path), "lines": line_count, "paused": paused, "unreadable": keyless, "warnings": warnings}
-    context.output.done(result, message)
+    context.output.print_result(result, message)
     for warning in warnings:
         context.warn(f"warning: {warning}")
     if keyless:
@@ -183,12 +187,12 @@ def run_restore(context: Context, arguments: Namespace) -> None:
 def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None:
     """Detach this server from its embedded etcd cluster, if it has one, so that the backup can replace its store.
     Raises CommandError, BackupError and OSError."""
-    from dkronpy.agent.stores import membership_of
-    from dkronpy.cluster.replication.files import DataDirectory, Stage
-    from dkronpy.storage.backup.file import read
+    from dkronpy.agent.stores import read_membership
+    from dkronpy.cluster.replication.data_directory import DataDirectory, StoreStage
+    from dkronpy.storage.backup.file import read_backup
 
-    membership = membership_of(settings)
-    if membership.stage is Stage.ALONE:
+    membership = read_membership(settings)
+    if membership.stage is StoreStage.ALONE:
         return
     directory = DataDirectory(settings.data_dir)
     if not membership.cluster:
@@ -199,21 +203,21 @@ def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None
             f"{settings.data_dir} belongs to a cluster: stop all its servers and use --overwrite, which replaces the "
             "data of all of them, or name another --data-dir"
         )
-    for _ in read(backup):  # verify the backup before anything changes
+    for _ in read_backup(backup):  # verify the backup before anything changes
         pass
     directory.start_over(membership)
 
 
-def _load_encryption_keys(settings: Settings) -> Sealing:
+def _load_encryption_keys(settings: Settings) -> SecretCipher:
     """Return the keys with which a server with these settings decrypts secrets. Raises StartError and GossipError."""
-    from dkronpy.agent.stores import store_key
+    from dkronpy.agent.stores import load_store_key
     from dkronpy.cluster.gossip.files import GossipFiles
-    from dkronpy.storage.catalog.writers.secrets import Sealing
+    from dkronpy.storage.catalog.writers.secrets import SecretCipher
 
-    keys = store_key(settings.data_dir, create=False)
+    keys = load_store_key(settings.data_dir, create=False)
     if settings.encrypt is not None:
-        keys += GossipFiles(settings.data_dir / "gossip").keyring(settings.encrypt).keys
-    return Sealing(lambda: keys)
+        keys += GossipFiles(settings.data_dir / "gossip").load_keyring(settings.encrypt).keys
+    return SecretCipher(lambda: keys)
 
 
 def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
@@ -221,7 +225,7 @@ def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Sett
     files: list[str] = []
     settings = load_config(arguments, files).settings
     if len(files) != 1:
-        raise CommandError(f"name one file: dkron {command} FILE", Exit.USAGE)
+        raise CommandError(f"name one file: dkron {command} FILE", ExitCode.USAGE)
     return Path(files[0]), settings
 
 
@@ -230,7 +234,7 @@ async def _with_storage(
 ) -> _T:
     """Open the store and the history that the settings name, and call `work` with them. `store` overrides the
     former."""
-    from dkronpy.agent.stores import make_history, make_store, unopened
+    from dkronpy.agent.stores import make_history, make_open_error, make_store
     from dkronpy.storage.history.contract import HistoryError
     from dkronpy.storage.store.contract import StoreError
 
@@ -243,7 +247,7 @@ async def _with_storage(
             await history.open()
             stack.push_async_callback(history.close)
         except (StoreError, HistoryError, OSError) as error:
-            raise unopened(settings, error) from error
+            raise make_open_error(settings, error) from error
         return await work(store, history)
 
 
@@ -252,7 +256,7 @@ def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
     import asyncio
 
     from dkronpy.cluster.gossip.context import GossipError
-    from dkronpy.cluster.replication.files import ReplicationError
+    from dkronpy.cluster.replication.data_directory import ReplicationError
     from dkronpy.core.model.faults import StartError
     from dkronpy.storage.backup.file import BackupError
     from dkronpy.storage.history.contract import HistoryError

@@ -8,25 +8,25 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.alerts.silences import silence_fields
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Field, Listing, pairs, pluralize, state_style
+from dkronpy.cli.alerts.silences import describe_silences
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs, pluralize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
     ADDRESS_TAG,
     SCHEME_TAG,
-    add_rpc_addr,
-    client_of,
+    add_rpc_addr_option,
+    connect_to_server,
+    describe_limits,
     describe_member_role,
+    find_member,
+    find_member_by_rpc_address,
     is_server,
-    limits_of,
-    listening_at,
-    named,
     remove_node,
 )
-from dkronpy.cli.cluster.node_impact import impact_notes
-from dkronpy.cli.cluster.servers import note_survivors
+from dkronpy.cli.cluster.node_impact import report_node_impact
+from dkronpy.cli.cluster.servers import warn_if_quorum_lost
 from dkronpy.client import NotFound, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.util.net.hosts import join_host_port
 
@@ -65,7 +65,7 @@ def add_commands(commands: Subcommands) -> None:
         "status",
         show_status,
         "show the leader, the server's health, and what is paused, silenced or flaps",
-        more="Exits with 1 if the server is not healthy, and with 4 if there is no leader.",
+        details="Exits with 1 if the server is not healthy, and with 4 if there is no leader.",
         examples=["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"],
     )
     status.add_argument("--wait", action="store_true", help="wait up to a minute for a server that is still starting")
@@ -76,7 +76,7 @@ def add_commands(commands: Subcommands) -> None:
         "list-peers",
         list_peers,
         "list the servers that elect the leader, as seen by the server of --api",
-        more="With --rpc-addr, as seen by that server, and in Dkron's columns.",
+        details="With --rpc-addr, as seen by that server, and in Dkron's columns.",
     )
     remove = add_command(
         raft,
@@ -87,39 +87,39 @@ def add_commands(commands: Subcommands) -> None:
     )
     remove.add_argument("--peer-id", metavar="NAME", required=True, help="the server's node name")
     for command in (commands.choices["raft"], peers, remove):
-        add_rpc_addr(command, "a server of the cluster, by its RPC address")
+        add_rpc_addr_option(command, "a server of the cluster, by its RPC address")
     leave = add_command(
         commands,
         "leave",
         leave_cluster,
         "make a node leave the cluster and stop",
-        more="Its jobs keep running until they end.",
+        details="Its jobs keep running until they end.",
         examples=["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"],
     )
     target = leave.add_mutually_exclusive_group()
     target.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
-    add_rpc_addr(target, "the node to stop, by its RPC address")
+    add_rpc_addr_option(target, "the node to stop, by its RPC address")
     pause = add_command(
         commands,
         "pause",
         pause_scheduling,
         "pause all scheduling in the cluster",
-        more="Runs in flight continue. Fires during the pause are recorded as skipped.",
+        details="Runs in flight continue. Fires during the pause are recorded as skipped.",
         examples=["dkron pause 'moving the database'"],
     )
     pause.add_argument("reason", metavar="REASON", nargs="?", default="")
     add_command(commands, "unpause", unpause_scheduling, "resume scheduling")
 
 
-def show_status(context: Context, arguments: Namespace) -> Exit:
+def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     healthy, health = _wait_for_health(context, starting=arguments.wait)
     pause = context.client.paused()
     leader = health.get("leader_name")
     issues: list[str] = health.get("issues", [])
     alarms, warnings = _fetch_alarms_and_warnings(context, health)
     silences, flapping = _fetch_silences_and_flapping(context)
-    paused = ": ".join(filter(None, (f"paused since {show_time(pause.get('since'))}", pause.get("reason"))))
-    context.output.fields(
+    paused = ": ".join(filter(None, (f"paused since {format_time(pause.get('since'))}", pause.get("reason"))))
+    context.output.print_details(
         {
             "server": context.url,
             "healthy": healthy,
@@ -132,22 +132,24 @@ def show_status(context: Context, arguments: Namespace) -> Exit:
             "flapping": flapping,
         },
         [
-            Field("Server", context.url),
-            Field("Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"),
-            Field("Alarms", "\n".join(alarms), "red"),
-            Field("Warnings", "\n".join(warnings), "yellow"),
-            Field("Leader", leader or "none", "" if leader else "red"),
-            Field("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
-            Field("Flapping", ", ".join(flapping), "yellow"),
-            *silence_fields(silences, context.now),
+            Detail("Server", context.url),
+            Detail(
+                "Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"
+            ),
+            Detail("Alarms", "\n".join(alarms), "red"),
+            Detail("Warnings", "\n".join(warnings), "yellow"),
+            Detail("Leader", leader or "none", "" if leader else "red"),
+            Detail("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
+            Detail("Flapping", ", ".join(flapping), "yellow"),
+            *describe_silences(silences, context.now),
         ],
     )
     if not leader:
-        return Exit.UNREACHABLE
-    return Exit.OK if healthy else Exit.FAILED
+        return ExitCode.UNREACHABLE
+    return ExitCode.OK if healthy else ExitCode.FAILED
 
 
-def _wait_for_health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
+def _wait_for_health(context: CommandContext, *, starting: bool) -> tuple[bool, dict[str, Any]]:
     """Return whether the server is healthy, and its health report. Wait for a leader to be elected. With `starting`,
     also wait for the server to answer and become healthy."""
     deadline = time.monotonic() + (_STARTUP_WAIT_SECONDS if starting else _ELECTION_WAIT_SECONDS)
@@ -163,7 +165,7 @@ def _wait_for_health(context: Context, *, starting: bool) -> tuple[bool, dict[st
         time.sleep(0.1)
 
 
-def _fetch_alarms_and_warnings(context: Context, health: dict[str, Any]) -> tuple[list[str], list[str]]:
+def _fetch_alarms_and_warnings(context: CommandContext, health: dict[str, Any]) -> tuple[list[str], list[str]]:
     """Return the full texts of the alarms and warnings. The health report leaves out job names, so ask for the
     overview. If that fails, as it does without the history database, use the health report's texts."""
     alarms, warnings = health.get("alarms", []), health.get("warnings", [])
@@ -174,7 +176,7 @@ def _fetch_alarms_and_warnings(context: Context, health: dict[str, Any]) -> tupl
     return alarms, warnings
 
 
-def _fetch_silences_and_flapping(context: Context) -> tuple[list[Silence], list[str]]:
+def _fetch_silences_and_flapping(context: CommandContext) -> tuple[list[Silence], list[str]]:
     """Return the silences, and the jobs that keep failing and recovering. Servers of 0.2.0 have neither feature."""
     try:
         silences = context.client.silences()
@@ -183,88 +185,90 @@ def _fetch_silences_and_flapping(context: Context) -> tuple[list[Silence], list[
     return silences, [job["name"] for job in context.client.jobs({"flapping": "true"}) if job.get("flapping")]
 
 
-def list_members(context: Context, _arguments: Namespace) -> None:
+def list_members(context: CommandContext, _arguments: Namespace) -> None:
     try:
         members = context.client.members()
     except Unavailable:
-        note_survivors(context)
+        warn_if_quorum_lost(context)
         raise
     leader = context.client.health()[1].get("leader_name")
     listing = Listing(
         (
-            Column("NAME", "Name", whole=True),
-            Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), rank=2),
+            Column("NAME", "Name", keep_whole=True),
+            Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), drop_rank=2),
             Column("STATUS", "statusText", style=state_style),
-            Column("ROLE", lambda member: describe_member_role(member, leader), rank=1),
-            Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), rank=4),
-            Column("TAGS", lambda member: pairs(_get_user_tags(member)), rank=3),
-            Column("LIMITS", limits_of, rank=5, least=30),
+            Column("ROLE", lambda member: describe_member_role(member, leader), drop_rank=1),
+            Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), drop_rank=4),
+            Column("TAGS", lambda member: format_pairs(_get_user_tags(member)), drop_rank=3),
+            Column("LIMITS", describe_limits, drop_rank=5, min_width=30),
         ),
         ("Name", "Addr", "Port", "statusText", "Tags"),
     )
-    context.output.rows(members, listing, "No members.")
+    context.output.print_rows(members, listing, "No members.")
     if leader is None:
-        note_survivors(context)
+        warn_if_quorum_lost(context)
 
 
 def _get_user_tags(member: Member) -> dict[str, str]:
     return {key: value for key, value in member["Tags"].items() if key not in _BUILT_IN_TAGS}
 
 
-def list_peers(context: Context, arguments: Namespace) -> None:
+def list_peers(context: CommandContext, arguments: Namespace) -> None:
     if "rpc_addr" in arguments:
-        client, member = listening_at(context, arguments.rpc_addr)
+        client, member = find_member_by_rpc_address(context, arguments.rpc_addr)
         if not is_server(member):
             raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
-        peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in client_of(context, client, member).peers()]
+        peers = [
+            {**peer, "id": peer["node"], "voter": "true"} for peer in connect_to_server(context, client, member).peers()
+        ]
         fields = ("node", "id", "address", "state", "voter")  # scripts for Dkron read columns by position
     else:
         peers, fields = context.client.peers(), ("node", "address", "state")
     columns = {
-        "node": Column("NODE", "node", whole=True),
-        "id": Column("ID", "id", rank=2),
-        "address": Column("ADDRESS", "address", rank=1),
+        "node": Column("NODE", "node", keep_whole=True),
+        "id": Column("ID", "id", drop_rank=2),
+        "address": Column("ADDRESS", "address", drop_rank=1),
         "state": Column("STATE", "state", style=state_style),
-        "voter": Column("VOTER", "voter", rank=3),
+        "voter": Column("VOTER", "voter", drop_rank=3),
     }
-    context.output.rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
+    context.output.print_rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
 
 
-def remove_peer(context: Context, arguments: Namespace) -> None:
-    client = listening_at(context, arguments.rpc_addr)[0] if "rpc_addr" in arguments else context.client
+def remove_peer(context: CommandContext, arguments: Namespace) -> None:
+    client = find_member_by_rpc_address(context, arguments.rpc_addr)[0] if "rpc_addr" in arguments else context.client
     remove_node(context, client, arguments.peer_id)
 
 
-def leave_cluster(context: Context, arguments: Namespace) -> None:
+def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
     client, member = context.client, None
     if "rpc_addr" in arguments:
-        client, member = listening_at(context, arguments.rpc_addr)
+        client, member = find_member_by_rpc_address(context, arguments.rpc_addr)
     elif arguments.node:
-        member = named(client.members(), arguments.node)
+        member = find_member(client.members(), arguments.node)
     node = client.index()["agent"]["name"] if member is None else member["Name"]
-    with impact_notes(context, client, node, for_good=True):
+    with report_node_impact(context, client, node, permanent=True):
         if member is None:
             client.leave()
         elif is_server(member):
-            client_of(context, client, member).leave()  # asking the server itself works with every release
+            connect_to_server(context, client, member).leave()  # asking the server itself works with every release
         else:
             client.leave(node)
         name = client.url if member is None else node
-        context.output.done({"left": name}, f"{name} is leaving the cluster.")
+        context.output.print_result({"left": name}, f"{name} is leaving the cluster.")
 
 
-def pause_scheduling(context: Context, arguments: Namespace) -> None:
+def pause_scheduling(context: CommandContext, arguments: Namespace) -> None:
     pause = context.client.pause(arguments.reason)
     lines = ["Scheduling is paused. To resume: dkron unpause"]
     if urgent := pause.get("urgent_jobs"):
         lines.append(f"{pluralize(urgent, 'urgent job')} will report skipped fires unless silenced.")
         lines.append("To silence all jobs: dkron job silence '*' --for 1h")
-    context.output.done(pause, "\n".join(lines))
+    context.output.print_result(pause, "\n".join(lines))
 
 
-def unpause_scheduling(context: Context, _arguments: Namespace) -> None:
+def unpause_scheduling(context: CommandContext, _arguments: Namespace) -> None:
     pause = context.client.unpause()
-    context.output.done(pause, "\n".join(["Scheduling has resumed.", *_describe_skipped_jobs(pause)]))
+    context.output.print_result(pause, "\n".join(["Scheduling has resumed.", *_describe_skipped_jobs(pause)]))
 
 
 def _describe_skipped_jobs(pause: Pause) -> Iterator[str]:
@@ -276,7 +280,7 @@ def _describe_skipped_jobs(pause: Pause) -> Iterator[str]:
     yield f"The pause has skipped fires of {pluralize(total, 'job')}. They are not caught up:"
     for job in shown:
         marks = (", urgent" if job["urgent"] else "") + (", never fires again" if job["last"] else "")
-        yield f"  {job['job']}: due {show_time(job['due'])}{marks}"
+        yield f"  {job['job']}: due {format_time(job['due'])}{marks}"
     if total > len(shown):
         yield f"  and {total - len(shown)} more: dkron execution list --status skipped"
     yield "To run one now: dkron job run JOB. To make up for each of its fires: dkron job backfill JOB --from TIME"

@@ -9,10 +9,10 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Field, plain
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Detail, sanitize
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Unreachable
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def add_commands(commands: Subcommands) -> None:
         "drill",
         run_drill,
         "kill or freeze the leader, and show what that does to the jobs",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"],
     )
     drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="default: kill")
@@ -46,7 +46,7 @@ def add_commands(commands: Subcommands) -> None:
     drill.add_argument("--yes", action="store_true", help="don't ask")
 
 
-def run_drill(context: Context, arguments: Namespace) -> Exit:
+def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:
     client = context.client
     try:
         drill = client.drill(arguments.fault, duration=arguments.duration, dry_run=True)
@@ -55,11 +55,11 @@ def run_drill(context: Context, arguments: Namespace) -> Exit:
     except Refused as error:
         if error.status != 400:
             raise
-        raise CommandError("; ".join(f"--for: {field.message}" for field in error.errors), Exit.USAGE) from error
+        raise CommandError("; ".join(f"--for: {field.message}" for field in error.errors), ExitCode.USAGE) from error
     for line in _describe_plan(drill):
-        context.note(plain(line))
+        context.note(sanitize(line))
     if not arguments.yes:
-        context.confirm(f"{drill['fault'].capitalize()} {plain(drill['node'])}?")
+        context.confirm(f"{drill['fault'].capitalize()} {sanitize(drill['node'])}?")
     # If the response is lost, the drill may have begun, so the probe must be removed. After a clear refusal, a probe
     # may belong to somebody else's drill, and must stay.
     may_own_probe = True
@@ -69,7 +69,7 @@ def run_drill(context: Context, arguments: Namespace) -> Exit:
         except Refused as error:
             may_own_probe = isinstance(error, Unavailable)
             raise
-        context.note(f"The drill has begun. Waiting until {plain(drill['node'])} is back …")
+        context.note(f"The drill has begun. Waiting until {sanitize(drill['node'])} is back …")
         result = _await_result(context)
     except KeyboardInterrupt:
         context.note(f"\nInterrupted. {_RECOVERY_HINT}")
@@ -77,8 +77,8 @@ def run_drill(context: Context, arguments: Namespace) -> Exit:
     finally:
         if may_own_probe:
             _remove_probe(context, drill["probe"])
-    context.output.fields(result, _describe_result(drill, result))
-    return Exit.OK if result["passed"] else Exit.FAILED
+    context.output.print_details(result, _describe_result(drill, result))
+    return ExitCode.OK if result["passed"] else ExitCode.FAILED
 
 
 def _describe_plan(drill: Drill) -> list[str]:
@@ -103,7 +103,7 @@ def _describe_plan(drill: Drill) -> list[str]:
     return [*lines, f"A temporary job, {drill['probe']}, will fire every second and notify nobody."]
 
 
-def _await_result(context: Context) -> DrillResult:
+def _await_result(context: CommandContext) -> DrillResult:
     last_response = time.monotonic()
     while True:
         time.sleep(_POLL_INTERVAL_SECONDS)
@@ -120,7 +120,7 @@ def _await_result(context: Context) -> DrillResult:
                 raise
 
 
-def _remove_probe(context: Context, name: str) -> None:
+def _remove_probe(context: CommandContext, name: str) -> None:
     try:
         context.client.delete_job(name)
     except NotFound:
@@ -129,7 +129,7 @@ def _remove_probe(context: Context, name: str) -> None:
         context.warn(f"the job {name} is still there ({error}); the servers delete it within 3 minutes")
 
 
-def _describe_result(drill: Drill, result: DrillResult) -> list[Field]:
+def _describe_result(drill: Drill, result: DrillResult) -> list[Detail]:
     node, changes, back_seconds = result["node"], result["leader_changes"], result["back_seconds"]
     fault = "killed" if result["fault"] == "kill" else f"frozen for {drill['duration']}"
     lead = f"{result['leader']} kept the lead"
@@ -143,26 +143,26 @@ def _describe_result(drill: Drill, result: DrillResult) -> list[Field]:
     if not drill["no_probe"]:
         gap += " (1 s is normal: the probe fires every second)"
         fires += f"; {result['witnessed']} runs of the probe also noted their own start"
-    verdict = Field("Verdict", "passed: nothing was missed or run twice", "green")
+    verdict = Detail("Verdict", "passed: nothing was missed or run twice", "green")
     return [
-        Field("Fault", f"{node} was {fault} at {show_time(result['at'])}"),
-        Field("Leader", lead),
-        Field("Back", returned, "red" if back_seconds is None else ""),
-        Field("No start", gap),
-        Field("Fires", fires),
-        Field("Late", _format_findings(result["late"]) or "none", "yellow" if result["late"] else ""),
-        Field("Skipped", _format_findings(result["skipped"]), "yellow"),
-        Field("Lost", _format_findings(result["lost"]), "yellow"),
-        Field("Missed", _format_findings(result["missed"]) or "none", "red" if result["missed"] else ""),
-        Field("Run twice", _format_findings(result["twice"]) or "none", "red" if result["twice"] else ""),
-        verdict if result["passed"] else Field("Verdict", "failed", "red"),
+        Detail("Fault", f"{node} was {fault} at {format_time(result['at'])}"),
+        Detail("Leader", lead),
+        Detail("Back", returned, "red" if back_seconds is None else ""),
+        Detail("No start", gap),
+        Detail("Fires", fires),
+        Detail("Late", _format_findings(result["late"]) or "none", "yellow" if result["late"] else ""),
+        Detail("Skipped", _format_findings(result["skipped"]), "yellow"),
+        Detail("Lost", _format_findings(result["lost"]), "yellow"),
+        Detail("Missed", _format_findings(result["missed"]) or "none", "red" if result["missed"] else ""),
+        Detail("Run twice", _format_findings(result["twice"]) or "none", "red" if result["twice"] else ""),
+        verdict if result["passed"] else Detail("Verdict", "failed", "red"),
     ]
 
 
 def _format_findings(findings: Sequence[DrillFinding]) -> str:
     """Return a line for each of the first few affected jobs, and a count of the rest."""
     lines = [
-        f"{finding['job']} at {show_time(finding['first'])[-8:]}: {finding['detail']}"
+        f"{finding['job']} at {format_time(finding['first'])[-8:]}: {finding['detail']}"
         + (f" (and {finding['count'] - 1} more)" if finding["count"] > 1 else "")
         for finding in findings[:_MAX_LISTED_JOBS]
     ]

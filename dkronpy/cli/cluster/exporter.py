@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Parser, Subcommands, count, make_parser
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser, parse_count
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings
@@ -25,33 +25,35 @@ _EXAMPLES: Final = (
     "dkron exporter --data-dir /var/lib/dkron",
     "dkron exporter --history sqlite:/var/lib/dkron/history.db --dump",
 )
-PORT: Final = 50575
-CACHE_TIME: Final = 120
+DEFAULT_PORT: Final = 50575
+DEFAULT_CACHE_SECONDS: Final = 120
 
 
 def add_commands(commands: Subcommands) -> None:
     add_agent_command(commands, "exporter", run_exporter, _HELP_SUMMARY, _build_help_parser)
 
 
-def _build_help_parser() -> Parser:
-    from dkronpy.cluster.config import Group, add_agent_arguments
+def _build_help_parser() -> CommandParser:
+    from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
     parser = _build_parser()
-    add_agent_arguments(parser, [Group.STORAGE])
+    add_agent_arguments(parser, [SettingGroup.STORAGE])
     return parser
 
 
-def _build_parser() -> Parser:
+def _build_parser() -> CommandParser:
     parser = make_parser("dkron exporter", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
     parser.add_argument("--listen-address", metavar="HOST", default="127.0.0.1", help="default: 127.0.0.1")
-    parser.add_argument("--listen-port", metavar="PORT", type=count, default=PORT, help=f"default: {PORT}")
+    parser.add_argument(
+        "--listen-port", metavar="PORT", type=parse_count, default=DEFAULT_PORT, help=f"default: {DEFAULT_PORT}"
+    )
     parser.add_argument("--metrics-path", metavar="PATH", default="/metrics", help="default: /metrics")
     parser.add_argument(
         "--job-cache-time",
         metavar="SECONDS",
-        type=count,
-        default=CACHE_TIME,
-        help=f"how long to cache the metrics (default: {CACHE_TIME})",
+        type=parse_count,
+        default=DEFAULT_CACHE_SECONDS,
+        help=f"how long to cache the metrics (default: {DEFAULT_CACHE_SECONDS})",
     )
     parser.add_argument("--quantiles", metavar="NUMBERS", help="same as --metrics-quantiles")
     parser.add_argument(
@@ -63,7 +65,7 @@ def _build_parser() -> Parser:
     return parser
 
 
-def run_exporter(context: Context, arguments: Namespace) -> None:
+def run_exporter(context: CommandContext, arguments: Namespace) -> None:
     """Serve metrics until SIGTERM or SIGINT, or print them once with --dump. SIGHUP clears the cache."""
     import asyncio
 
@@ -73,7 +75,7 @@ def run_exporter(context: Context, arguments: Namespace) -> None:
     if flags.quantiles is not None:
         agent_options.append(f"--metrics-quantiles={flags.quantiles}")
     if not flags.metrics_path.startswith("/"):
-        raise CommandError(f"--metrics-path {flags.metrics_path}: must start with /", Exit.USAGE)
+        raise CommandError(f"--metrics-path {flags.metrics_path}: must start with /", ExitCode.USAGE)
     settings = load_config(agent_options).settings
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     text = asyncio.run(_export(settings, flags))
@@ -90,23 +92,23 @@ async def _export(settings: Settings, flags: Namespace) -> bytes | None:
 
     from dkronpy import __version__
     from dkronpy.agent.stores import open_history
-    from dkronpy.cluster.config.addresses import Address
+    from dkronpy.cluster.config.addresses import HostPort
     from dkronpy.cluster.metrics.exporter import Exporter
-    from dkronpy.cluster.metrics.job_metrics import JobText
+    from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer
     from dkronpy.core.model.faults import StartError
     from dkronpy.storage.history.contract import HistoryError
 
     async with AsyncExitStack() as stack:
         try:
             history = await stack.enter_async_context(open_history(settings))
-            text = JobText(settings.metrics_quantiles, dsari=settings.metrics_dsari_names)
+            text = JobMetricsRenderer(settings.metrics_quantiles, dsari=settings.metrics_dsari_names)
             exporter = Exporter(history, text, cache_time=flags.job_cache_time)
             if flags.dump:
                 return await exporter.exposition()
         except (StartError, HistoryError) as error:
             raise CommandError(str(error)) from error
         runner = web.AppRunner(exporter.app(flags.metrics_path), access_log=None)
-        address = Address(flags.listen_address, flags.listen_port)
+        address = HostPort(flags.listen_address, flags.listen_port)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
         try:
@@ -119,6 +121,6 @@ async def _export(settings: Settings, flags: Namespace) -> bytes | None:
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, exporter.forget)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, exporter.invalidate_cache)
         await stop.wait()
     return None

@@ -11,8 +11,8 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Listing, plain
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Listing, sanitize
 from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.util.plain_text import join_names
 
@@ -33,7 +33,7 @@ def add_commands_to(cluster: Subcommands) -> None:
         "join-command",
         print_join_command,
         "print the line that starts another server",
-        more="Run it on the new machine. It holds the cluster's key, so keep it secret. What else the new node needs "
+        details="Run it on the new machine. It holds the cluster's key, so keep it secret. What else the new node needs "
         "is printed to standard error.\nJobs without tags run on every node. If the cluster has one node and such "
         "jobs, you are asked where they should run; without a terminal, --untagged is required.",
         examples=["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"],
@@ -47,7 +47,7 @@ def add_commands_to(cluster: Subcommands) -> None:
         "untagged",
         choose_for_untagged,
         "choose where jobs without tags run when a cluster of one node grows",
-        more="\n".join(
+        details="\n".join(
             ("Without a choice, lists these jobs. Either choice ends the alarm about them.", *_CHOICE_EXPLANATIONS)
         ),
         examples=["dkron cluster untagged one", "dkron cluster untagged one backup && dkron cluster untagged all"],
@@ -59,15 +59,15 @@ def add_commands_to(cluster: Subcommands) -> None:
 # ---- The command line that starts a new node.
 
 
-def print_join_command(context: Context, arguments: Namespace) -> None:
+def print_join_command(context: CommandContext, arguments: Namespace) -> None:
     join = context.client.join_command(agent=arguments.agent)  # first, so that nothing changes if it fails
     if choice := arguments.untagged or _ask_for_choice(context, context.client.untagged()):
         _print_notes(context, *_describe_outcome(choice, _apply_choice(context, choice)), "")
     # Fall back to `python -m` if `dkron` is not in PATH. That can only be checked for this machine.
     program = ["dkron"] if shutil.which("dkron") or not join["same_machine"] else [sys.executable, "-m", "dkronpy"]
     line = _format_command_line(join["command"], program)
-    if context.output.form.structured:
-        context.output.data({"line": line, **join})
+    if context.output.format.is_structured:
+        context.output.print_data({"line": line, **join})
         return
     node = "agent" if arguments.agent else "server"
     if join["same_machine"]:
@@ -76,7 +76,7 @@ def print_join_command(context: Context, arguments: Namespace) -> None:
         )
     else:
         _print_notes(context, f"Run this on the machine of the new {node}:", "")
-    context.output.line(line)
+    context.output.print_line(line)
     context.output.flush()
     _print_notes(context, *(["", *join["notes"]] if join["notes"] else []), *_explain_remote_join(join, program))
 
@@ -99,14 +99,14 @@ def _explain_remote_join(join: JoinCommand, program: Sequence[str]) -> list[str]
     ]
 
 
-def _ask_for_choice(context: Context, untagged: Untagged) -> str | None:
+def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
     """Ask where jobs without tags should run; None if there is nothing to decide. Raises CommandError if unanswered."""
     if len(untagged["nodes"]) > 1 or not untagged["jobs"]:
         return None
     names = join_names([job["name"] for job in untagged["jobs"]], _MAX_LISTED_JOBS)
     problem = f"jobs without tags would also run on the new node: {names}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise CommandError(problem, Exit.USAGE, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
+        raise CommandError(problem, ExitCode.USAGE, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
     _print_notes(context, f"{problem[0].upper()}{problem[1:]}", *(f"  {meaning}" for meaning in _CHOICE_EXPLANATIONS))
     while True:
         sys.stderr.write("Where should they run? [one/all] ")
@@ -114,35 +114,35 @@ def _ask_for_choice(context: Context, untagged: Untagged) -> str | None:
         typed = sys.stdin.readline()
         if not typed:
             context.note("")
-            raise CommandError("no answer, so nothing was changed", Exit.USAGE)
+            raise CommandError("no answer, so nothing was changed", ExitCode.USAGE)
         if (choice := typed.strip().lower()) in _UNTAGGED_CHOICES:
             return choice
 
 
-def _print_notes(context: Context, *lines: str) -> None:
+def _print_notes(context: CommandContext, *lines: str) -> None:
     for line in lines:
-        context.note(plain(line))
+        context.note(sanitize(line))
 
 
 # ---- Jobs without tags.
 
 
-def choose_for_untagged(context: Context, arguments: Namespace) -> Exit:
+def choose_for_untagged(context: CommandContext, arguments: Namespace) -> ExitCode:
     if arguments.choice is None:
         listing = Listing(
-            (Column("NAME", "name", whole=True), Column("NOTE", "obstacle", rank=1)),
+            (Column("NAME", "name", keep_whole=True), Column("NOTE", "obstacle", drop_rank=1)),
             ("name", "obstacle"),
         )
-        context.output.rows(context.client.untagged()["jobs"], listing, "No jobs without tags need a choice.")
-        return Exit.OK
+        context.output.print_rows(context.client.untagged()["jobs"], listing, "No jobs without tags need a choice.")
+        return ExitCode.OK
     if arguments.choice == "all" and arguments.jobs:
-        raise CommandError("all takes no jobs: choose one for the others first, then all for the rest", Exit.USAGE)
+        raise CommandError("all takes no jobs: choose one for the others first, then all for the rest", ExitCode.USAGE)
     result = _apply_choice(context, arguments.choice, arguments.jobs)
-    context.output.done(result, "\n".join(_describe_outcome(arguments.choice, result)))
-    return Exit.FAILED if result["unchanged"] else Exit.OK
+    context.output.print_result(result, "\n".join(_describe_outcome(arguments.choice, result)))
+    return ExitCode.FAILED if result["unchanged"] else ExitCode.OK
 
 
-def _apply_choice(context: Context, choice: str, jobs: Sequence[str] = ()) -> UntaggedChoice:
+def _apply_choice(context: CommandContext, choice: str, jobs: Sequence[str] = ()) -> UntaggedChoice:
     """Carry out the choice, in as many requests as it takes."""
     changed_jobs: list[str] = []
     while True:

@@ -6,7 +6,7 @@ import sys
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
@@ -42,7 +42,7 @@ def add_commands(commands: Subcommands) -> None:
             operation,
             change_keys,
             summary,
-            more=f"{details}\nExits with 1 if a running node failed; repeating the command is safe. "
+            details=f"{details}\nExits with 1 if a running node failed; repeating the command is safe. "
             "It names the nodes that are down.",
             examples=[f"dkron keyring {operation} - < new.key"],
         )
@@ -50,7 +50,7 @@ def add_commands(commands: Subcommands) -> None:
         command.add_argument("key", metavar="KEY", help="the key in base64; - reads it from standard input")
 
 
-def list_keys(context: Context, _arguments: Namespace) -> None:
+def list_keys(context: CommandContext, _arguments: Namespace) -> None:
     report = context.client.keys()
     keys = [
         {"key": key, "nodes": count, "primary": report["primary"].get(key, 0), "members": report["members"]}
@@ -58,19 +58,19 @@ def list_keys(context: Context, _arguments: Namespace) -> None:
     ]
     listing = Listing(
         (
-            Column("KEY", "key", whole=True),
+            Column("KEY", "key", keep_whole=True),
             Column("NODES", lambda row: f"{row['nodes']}/{row['members']}"),
             Column("PRIMARY", lambda row: f"{row['primary']}/{row['members']}"),
         ),
         ("key", "nodes", "primary", "members"),
     )
-    context.output.rows(keys, listing, "No keys.")
+    context.output.print_rows(keys, listing, "No keys.")
     if not report["complete"]:
         raise CommandError("some nodes did not report their keys", notes=_describe_failure(report, "list"))
     _warn_of_unreached(context, report, "list")
 
 
-def change_keys(context: Context, arguments: Namespace) -> None:
+def change_keys(context: CommandContext, arguments: Namespace) -> None:
     operation = arguments.operation
     key = sys.stdin.readline().strip() if arguments.key == "-" else arguments.key
     report = context.client.change_keys(operation, key)
@@ -79,7 +79,7 @@ def change_keys(context: Context, arguments: Namespace) -> None:
             f"the key is {_RESULT_PHRASES[operation]} only some nodes; run the command again",
             notes=_describe_failure(report, operation),
         )
-    context.output.done(report, f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes.")
+    context.output.print_result(report, f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes.")
     _warn_of_unreached(context, report, operation)
     if nodes := report.get("still_accepting"):
         context.note(
@@ -94,7 +94,7 @@ def _describe_failure(report: KeyReport, operation: str) -> tuple[str, ...]:
     return (summary, *errors, *_describe_unreached(report, operation))
 
 
-def _warn_of_unreached(context: Context, report: KeyReport, operation: str) -> None:
+def _warn_of_unreached(context: CommandContext, report: KeyReport, operation: str) -> None:
     for line in _describe_unreached(report, operation):
         context.note(line)
 

@@ -9,15 +9,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import argument_type
-from dkronpy.cli.cluster.node_impact import impact_notes
+from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.client import DEFAULT_URL, Unreachable
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 
 if TYPE_CHECKING:
     from dkronpy.client import Client, Member
-    from dkronpy.cluster.config.addresses import Address
+    from dkronpy.cluster.config.addresses import HostPort
 
 ADDRESS_TAG = "http_addr"
 SCHEME_TAG = "http_scheme"
@@ -33,7 +33,7 @@ def describe_member_role(member: Member, leader: str | None) -> str:
     return "server" if is_server(member) else "agent"
 
 
-def limits_of(member: Member) -> str:
+def describe_limits(member: Member) -> str:
     """Describe the `allow-…` settings that restrict which jobs a node runs; empty if it has none."""
     limits = member.get("limits")
     if not limits:
@@ -45,16 +45,16 @@ def limits_of(member: Member) -> str:
     return "; ".join(words)
 
 
-def named(members: Sequence[Member], name: str) -> Member:
+def find_member(members: Sequence[Member], name: str) -> Member:
     """Return the member with this name. Raises CommandError."""
     for member in members:
         if member["Name"] == name:
             return member
     known = ", ".join(member["Name"] for member in members)
-    raise CommandError(f"no member {name}; the members are: {known}", Exit.NOT_FOUND)
+    raise CommandError(f"no member {name}; the members are: {known}", ExitCode.NOT_FOUND)
 
 
-def client_of(context: Context, current_client: Client, server: Member) -> Client:
+def connect_to_server(context: CommandContext, current_client: Client, server: Member) -> Client:
     """Return a client for the API address in a server's tags. Raises CommandError if another server answers there."""
     name, tags = server["Name"], server["Tags"]
     host, port = _read_address_tag(server, ADDRESS_TAG)
@@ -63,7 +63,7 @@ def client_of(context: Context, current_client: Client, server: Member) -> Clien
     # Never fall back from https to http, which would expose the token.
     scheme = "https" if tags.get(SCHEME_TAG) == "https" else urlsplit(current_client.url).scheme
     host = server["Addr"] if host in ("0.0.0.0", "::") else host
-    client = context.client_for(f"{scheme}://{join_host_port(host, port)}")
+    client = context.create_client(f"{scheme}://{join_host_port(host, port)}")
     if (actual_name := client.index()["agent"]["name"]) != name:
         raise CommandError(
             f"{client.url}, the address of {name}, belongs to {actual_name}; pass the right address with --api"
@@ -71,10 +71,10 @@ def client_of(context: Context, current_client: Client, server: Member) -> Clien
     return client
 
 
-def remove_node(context: Context, client: Client, name: str) -> None:
-    with impact_notes(context, client, name, for_good=True):
+def remove_node(context: CommandContext, client: Client, name: str) -> None:
+    with report_node_impact(context, client, name, permanent=True):
         client.remove_node(name)
-        context.output.done({"removed": name}, f"Removed {name} from the cluster.")
+        context.output.print_result({"removed": name}, f"Removed {name} from the cluster.")
 
 
 def _read_address_tag(member: Member, tag: str) -> tuple[str, int]:
@@ -89,7 +89,7 @@ def _read_address_tag(member: Member, tag: str) -> tuple[str, int]:
 # In dkronpy it only identifies a node. Requests still go through the HTTP API, so that tokens and roles apply.
 
 
-def add_rpc_addr(command: argparse._ActionsContainer, about: str) -> None:
+def add_rpc_addr_option(command: argparse._ActionsContainer, about: str) -> None:
     """Add the option without a default, so that it can stand before or after a subcommand."""
     command.add_argument(
         "--rpc-addr", metavar="HOST:PORT", type=_parse_rpc_address, default=argparse.SUPPRESS, help=about
@@ -97,14 +97,14 @@ def add_rpc_addr(command: argparse._ActionsContainer, about: str) -> None:
 
 
 @argument_type
-def _parse_rpc_address(text: str) -> Address:
+def _parse_rpc_address(text: str) -> HostPort:
     from dkronpy.cluster.config.addresses import parse_address  # slow to load
     from dkronpy.cluster.config.settings import RPC_PORT
 
     return parse_address(text, RPC_PORT)
 
 
-def listening_at(context: Context, address: Address) -> tuple[Client, Member]:
+def find_member_by_rpc_address(context: CommandContext, address: HostPort) -> tuple[Client, Member]:
     """Return a client of the cluster, and the member with this RPC address. Raises CommandError."""
     client, members = _fetch_members(context, address)
     for hosts in _resolve_host_candidates(address.host):
@@ -116,35 +116,35 @@ def listening_at(context: Context, address: Address) -> tuple[Client, Member]:
         if matches:
             raise CommandError(f"--rpc-addr {address} fits several members: {_format_addresses(matches)}")
     raise CommandError(
-        f"no member has the RPC address {address}; {client.url} knows: {_format_addresses(members)}", Exit.NOT_FOUND
+        f"no member has the RPC address {address}; {client.url} knows: {_format_addresses(members)}", ExitCode.NOT_FOUND
     )
 
 
-def _fetch_members(context: Context, address: Address) -> tuple[Client, list[Member]]:
+def _fetch_members(context: CommandContext, address: HostPort) -> tuple[Client, list[Member]]:
     """Return a client and the cluster's members. Scripts written for Dkron don't pass --api, so if no local server
     answers, try the host of the RPC address. That host is only a guess, so a token is never sent there."""
     try:
         return context.client, context.client.members()
     except Unreachable:
-        if context.url != DEFAULT_URL or context.token or address.unspecified:
+        if context.url != DEFAULT_URL or context.token or address.is_unspecified:
             raise
-    client = context.client_for(f"http://{join_host_port(address.host, urlsplit(DEFAULT_URL).port)}")
+    client = context.create_client(f"http://{join_host_port(address.host, urlsplit(DEFAULT_URL).port)}")
     return client, client.members()
 
 
 def _resolve_host_candidates(host: str) -> list[set[str]]:
     """Return sets of names and IP addresses under which the node at `host` may be listed, the likeliest set first."""
-    from dkronpy.cluster.config.addresses import Address, interface_addresses, ipv6_addresses
+    from dkronpy.cluster.config.addresses import HostPort, interface_addresses, ipv6_addresses
 
     try:
         resolved = {str(entry[4][0]) for entry in socket.getaddrinfo(host, None)}
     except (OSError, UnicodeError):
         return [{host.lower()}]  # the name may only resolve inside the cluster
-    addresses = [Address(ip, 0) for ip in resolved]
-    is_local = any(address.loopback or address.unspecified for address in addresses)
+    addresses = [HostPort(ip, 0) for ip in resolved]
+    is_local = any(address.is_loopback or address.is_unspecified for address in addresses)
     interface_ips = [*interface_addresses().values(), *ipv6_addresses().values()] if is_local else []
-    local_ips = {ip for ip in interface_ips if not Address(ip, 0).loopback}
-    if any(address.unspecified for address in addresses):
+    local_ips = {ip for ip in interface_ips if not HostPort(ip, 0).is_loopback}
+    if any(address.is_unspecified for address in addresses):
         local_ips |= {"127.0.0.1", "::1"}
     return [{host.lower(), *resolved}, local_ips]
 

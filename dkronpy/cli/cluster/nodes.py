@@ -6,13 +6,13 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.alerts.silences import add_silencing
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.alerts.silences import add_silence_commands
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
-from dkronpy.cli.base.terminal import show_time
-from dkronpy.cli.cluster.members import limits_of
-from dkronpy.cli.cluster.node_impact import described, impact_notes
+from dkronpy.cli.base.terminal import format_time
+from dkronpy.cli.cluster.members import describe_limits
+from dkronpy.cli.cluster.node_impact import describe_impact, report_node_impact
 
 if TYPE_CHECKING:
     from dkronpy.client import Member
@@ -26,7 +26,7 @@ def add_commands(commands: Subcommands) -> None:
         "drain",
         drain_node,
         "stop sending runs to a node",
-        more="Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the "
+        details="Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the "
         "node restarts. Names the jobs that have no other node.",
         examples=["dkron node drain n2 --dry-run", "dkron node drain n2"],
     )
@@ -34,42 +34,42 @@ def add_commands(commands: Subcommands) -> None:
     undrain = add_command(group, "undrain", undrain_node, "send runs to a node again")
     for command in (drain, undrain):
         command.add_argument("node", metavar="NODE")
-    add_silencing(group, "node")
+    add_silence_commands(group, "node")
 
 
-def list_nodes(context: Context, _arguments: Namespace) -> None:
+def list_nodes(context: CommandContext, _arguments: Namespace) -> None:
     def get_drain_field(member: Member, key: str) -> str:
         return (member.get("drained") or {}).get(key, "")
 
     def format_drain_time(member: Member) -> str:
         time = get_drain_field(member, "since")
-        return show_time(time) if time else ""
+        return format_time(time) if time else ""
 
     listing = Listing(
         (
-            Column("NAME", "Name", whole=True),
+            Column("NAME", "Name", keep_whole=True),
             Column("STATUS", "statusText", style=state_style),
             Column("DRAINED SINCE", format_drain_time),
             Column("BY", lambda member: get_drain_field(member, "by")),
-            Column("LIMITS", limits_of, rank=1, least=30),
+            Column("LIMITS", describe_limits, drop_rank=1, min_width=30),
         ),
         ("Name", "statusText", "drained"),
     )
-    context.output.rows(context.client.members(), listing, "No nodes.")
+    context.output.print_rows(context.client.members(), listing, "No nodes.")
 
 
-def drain_node(context: Context, arguments: Namespace) -> None:
+def drain_node(context: CommandContext, arguments: Namespace) -> None:
     node = arguments.node
     if arguments.dry_run:
         impact = context.client.node_impact(node)
-        if context.output.form.structured:
-            context.output.data(impact)
+        if context.output.format.is_structured:
+            context.output.print_data(impact)
         else:
-            context.output.line("\n".join(described(context, node, impact)) or f"No job needs {node}.")
+            context.output.print_line("\n".join(describe_impact(context, node, impact)) or f"No job needs {node}.")
         return
-    with impact_notes(context, context.client, node):
-        context.output.done(context.client.drain(node), f"Drained node {node}: it gets no new runs.")
+    with report_node_impact(context, context.client, node):
+        context.output.print_result(context.client.drain(node), f"Drained node {node}: it gets no new runs.")
 
 
-def undrain_node(context: Context, arguments: Namespace) -> None:
-    context.output.done(context.client.undrain(arguments.node), f"Node {arguments.node} gets runs again.")
+def undrain_node(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_result(context.client.undrain(arguments.node), f"Node {arguments.node} gets runs again.")

@@ -8,24 +8,24 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Column, Format, Listing, pluralize
-from dkronpy.cli.base.parser import Subcommands, add_command, when
-from dkronpy.cli.base.terminal import WHEN, Progress, show_time
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize
+from dkronpy.cli.base.parser import Subcommands, add_command, parse_time
+from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, ProgressLine, format_time
 from dkronpy.core.values.units import TimeNs
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.features.replay.findings import Findings
-    from dkronpy.features.replay.recording import Recording
+    from dkronpy.features.replay.findings import ReplayFindings
+    from dkronpy.features.replay.recording import ClusterRecording
 
 _MAX_DIFFERENCES_PER_JOB_AND_TOPIC: Final = 5
 _MAX_LISTED_JOBS: Final = 3
 _DIFFERENCES_LISTING: Final = Listing(
     (
-        Column("TIME", lambda row: show_time(row["at"]), whole=True),
-        Column("JOB", "job", least=12),
-        Column("ABOUT", "about", rank=1),
+        Column("TIME", lambda row: format_time(row["at"]), keep_whole=True),
+        Column("JOB", "job", min_width=12),
+        Column("ABOUT", "about", drop_rank=1),
         Column("RECORDED", "recorded"),
         Column("THIS RELEASE", "replayed", style="yellow"),
     ),
@@ -39,36 +39,40 @@ def add_commands(commands: Subcommands) -> None:
         "replay",
         show_replay,
         "decide a recorded period again with this release, and show what would differ",
-        more="The test before an upgrade: run the new release's command against the cluster that still has the old\n"
+        details="The test before an upgrade: run the new release's command against the cluster that still has the old\n"
         "one, or against its backup. It changes nothing. The exit code is 1 if a decision would differ.\n"
-        f"A TIME is {WHEN}.",
+        f"A TIME is {TIME_FORMATS_HELP}.",
         examples=["dkron replay --from 7d", "dkron replay --from 2026-10-24 --to 2026-10-26 --backup dkron.backup"],
     )
     command.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs (default: all)")
-    command.add_argument("--from", dest="start", metavar="TIME", type=when, required=True, help="the period's start")
-    command.add_argument("--to", dest="end", metavar="TIME", type=when, default="now", help="its end (default: now)")
+    command.add_argument(
+        "--from", dest="start", metavar="TIME", type=parse_time, required=True, help="the period's start"
+    )
+    command.add_argument(
+        "--to", dest="end", metavar="TIME", type=parse_time, default="now", help="its end (default: now)"
+    )
     command.add_argument("--backup", metavar="FILE", type=Path, help="read this backup instead of asking a server")
     command.add_argument(
         "--timezone", metavar="ZONE", default="", help="the cluster's time zone, which 0.1.0 and old backups don't tell"
     )
 
 
-def show_replay(context: Context, arguments: Namespace) -> Exit:
+def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy import __version__
-    from dkronpy.core.schedule.zones import zone
+    from dkronpy.core.schedule.zones import get_zone
     from dkronpy.core.values.times import parse_rfc3339
-    from dkronpy.features.replay.findings import NEVER_CHECKED
+    from dkronpy.features.replay.findings import NEVER_CHECKED_TEXT
     from dkronpy.features.replay.period import replay
 
     with as_usage_error():
         start, end = parse_rfc3339(arguments.start), parse_rfc3339(arguments.end)
         if arguments.timezone:
-            zone(arguments.timezone)
+            get_zone(arguments.timezone)
     if not 0 < start < end:
-        raise CommandError("--from must be before --to, and after 1970", Exit.USAGE)
+        raise CommandError("--from must be before --to, and after 1970", ExitCode.USAGE)
     recording = _read_recording(context, arguments, start)
     if unknown := [name for name in arguments.jobs if name not in recording.jobs and name not in recording.unreadable]:
-        raise CommandError(f"{recording.source} has no job {unknown[0]!r}", Exit.NOT_FOUND)
+        raise CommandError(f"{recording.source} has no job {unknown[0]!r}", ExitCode.NOT_FOUND)
     names = [name for name in recording.jobs if not arguments.jobs or name in arguments.jobs]
     findings = replay(recording, names, start, end, arguments.timezone)
     result = {
@@ -80,59 +84,61 @@ def show_replay(context: Context, arguments: Namespace) -> Exit:
         "timezone": arguments.timezone or ("" if recording.zone is None else recording.zone.name),
         "jobs": len(names),
         **_serialize_findings(findings),
-        "never_checked": NEVER_CHECKED,
+        "never_checked": NEVER_CHECKED_TEXT,
     }
     _print_result(context, result)
-    return Exit.FAILED if findings.deviations else Exit.OK
+    return ExitCode.FAILED if findings.deviations else ExitCode.OK
 
 
-def _read_recording(context: Context, arguments: Namespace, start: TimeNs) -> Recording:
+def _read_recording(context: CommandContext, arguments: Namespace, start: TimeNs) -> ClusterRecording:
     if arguments.backup is None:
-        from dkronpy.features.replay.servers import from_api
+        from dkronpy.features.replay.servers import read_recording_from_api
 
-        with Progress("reading job") as progress:
-            return from_api(context.client, arguments.jobs, start, progress.update)
-    from dkronpy.features.replay.backups import from_backup
-    from dkronpy.storage.backup.file import BackupError, read
+        with ProgressLine("reading job") as progress:
+            return read_recording_from_api(context.client, arguments.jobs, start, progress.update)
+    from dkronpy.features.replay.backups import read_recording_from_backup
+    from dkronpy.storage.backup.file import BackupError, read_backup
 
     try:
-        return from_backup(read(arguments.backup), str(arguments.backup), start)
+        return read_recording_from_backup(read_backup(arguments.backup), str(arguments.backup), start)
     except BackupError as error:
-        raise CommandError(str(error), Exit.USAGE) from error
+        raise CommandError(str(error), ExitCode.USAGE) from error
 
 
-def _serialize_findings(findings: Findings) -> dict[str, Any]:
-    from dkronpy.core.values.times import rfc3339
-    from dkronpy.features.replay.findings import GAPS
+def _serialize_findings(findings: ReplayFindings) -> dict[str, Any]:
+    from dkronpy.core.values.times import format_rfc3339
+    from dkronpy.features.replay.findings import GAP_MESSAGES
 
     return {
         "checked": findings.checked.total(),
         "differences": [
-            dict(zip(_DIFFERENCES_LISTING.keys, (rfc3339(at), job, topic.value, recorded, replayed), strict=True))
+            dict(
+                zip(_DIFFERENCES_LISTING.keys, (format_rfc3339(at), job, topic.value, recorded, replayed), strict=True)
+            )
             for at, job, topic, recorded, replayed in findings.deviations
         ],
         "not_checked": [
             {"reason": gap.value, "message": text, "decisions": jobs.total(), "jobs": sorted(jobs)}
-            for gap, text in GAPS.items()
+            for gap, text in GAP_MESSAGES.items()
             if (jobs := findings.gaps.get(gap))
         ],
     }
 
 
-def _print_result(context: Context, result: dict[str, Any]) -> None:
+def _print_result(context: CommandContext, result: dict[str, Any]) -> None:
     """Print the result. Tabular output has only the differences; the rest goes to standard error."""
     output = context.output
-    if output.form.structured:
-        output.data(result)
+    if output.format.is_structured:
+        output.print_data(result)
         return
-    differences, pretty = result["differences"], output.form is Format.PRETTY
+    differences, pretty = result["differences"], output.format is OutputFormat.PRETTY
     if differences or not pretty:
         shown = _limit_differences(differences) if pretty else differences
-        output.rows(shown, _DIFFERENCES_LISTING, "")
+        output.print_rows(shown, _DIFFERENCES_LISTING, "")
         if len(shown) < len(differences):
-            output.line(f"and {len(differences) - len(shown)} more of these jobs; --format tabular shows all")
+            output.print_line(f"and {len(differences) - len(shown)} more of these jobs; --format tabular shows all")
     verdict = f"{len(differences) or 'none'} of them differently" if result["checked"] else "so this proves nothing"
-    period = f"{show_time(result['from'])} to {show_time(result['to'])}"
+    period = f"{format_time(result['from'])} to {format_time(result['to'])}"
     lines = [
         f"{result['source']} (release {result['recorded_by']}), {period}, {pluralize(result['jobs'], 'job')}:",
         f"Release {result['replayed_by']} made {pluralize(result['checked'], 'decision')} again, {verdict}.",
@@ -141,8 +147,8 @@ def _print_result(context: Context, result: dict[str, Any]) -> None:
         f"  always: {result['never_checked']}",
     ]
     if differences and pretty:
-        output.line()
-    print_line = output.line if pretty else context.note
+        output.print_line()
+    print_line = output.print_line if pretty else context.note
     for line in lines:
         print_line(line)
 

@@ -9,17 +9,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import load_config
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Format, Listing, plain, state_style
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
-from dkronpy.cli.base.terminal import show_relative, show_time
+from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.cluster import joining
 from dkronpy.cli.cluster.members import remove_node
 from dkronpy.client import Refused
 
 if TYPE_CHECKING:
     from dkronpy.client import StoreMember
-    from dkronpy.cluster.replication.control import RecoveryPlan
+    from dkronpy.cluster.replication.control_socket import RecoveryPlan
 
 _RECOVER_DETAILS: Final = """\
 Run this on one surviving server's machine, as the server's user, while the server runs. It continues alone, and \
@@ -38,7 +38,7 @@ def add_commands(commands: Subcommands) -> None:
         "remove",
         lambda context, arguments: remove_node(context, context.client, arguments.node),
         "remove a node that is gone for good",
-        more="A new machine with the name of a dead server takes its place without this.",
+        details="A new machine with the name of a dead server takes its place without this.",
         examples=["dkron cluster remove n3"],
     )
     remove.add_argument("node", metavar="NODE")
@@ -47,7 +47,7 @@ def add_commands(commands: Subcommands) -> None:
         "recover",
         recover_cluster,
         "continue without the majority of the servers",
-        more=_RECOVER_DETAILS,
+        details=_RECOVER_DETAILS,
         examples=["dkron cluster recover --data-dir /var/lib/dkron"],
     )
     recover.add_argument("--data-dir", metavar="DIR", help="the server's data directory (default: as for dkron agent)")
@@ -62,56 +62,56 @@ def add_commands(commands: Subcommands) -> None:
     recover.add_argument("--yes", action="store_true", help="do not ask")
 
 
-def show_store(context: Context, _arguments: Namespace) -> Exit:
+def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
     """List the store's members. Without a quorum, show how recent their data is, to help choose one for recovery."""
 
     def format_size(member: StoreMember) -> str:
         return "" if member["size"] is None else f"{member['size'] / (1 << 20):.1f} MB"
 
     def format_last_decision(member: StoreMember) -> str:
-        return show_relative(member.get("decided_until"), context.now)
+        return format_relative(member.get("decided_until"), context.now)
 
     store = context.client.store()
     # This many more servers may fail. It is negative without a quorum, and None without an embedded etcd.
     spare_servers = store["tolerates"]
     details = (
-        Column("ETCD", lambda member: member["version"] or "", rank=2),
-        Column("SIZE", format_size, rank=3),
+        Column("ETCD", lambda member: member["version"] or "", drop_rank=2),
+        Column("SIZE", format_size, drop_rank=3),
     )
     freshness = (
-        Column("REVISION", lambda member: str(member.get("revision") or ""), whole=True),
-        Column("LAST DECISION", format_last_decision, rank=1),
+        Column("REVISION", lambda member: str(member.get("revision") or ""), keep_whole=True),
+        Column("LAST DECISION", format_last_decision, drop_rank=1),
     )
     listing = Listing(
         (
-            Column("NODE", "node", whole=True),
+            Column("NODE", "node", keep_whole=True),
             Column("STORE", "state", style=state_style),
-            Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), rank=4),
+            Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), drop_rank=4),
             *(freshness if (spare_servers or 0) < 0 else details),
-            Column("SNAPSHOT", lambda member: show_relative(member["snapshot_at"], context.now), rank=5),
-            Column("PROBLEM", "problem", rank=1),
+            Column("SNAPSHOT", lambda member: format_relative(member["snapshot_at"], context.now), drop_rank=5),
+            Column("PROBLEM", "problem", drop_rank=1),
         ),
         ("node", "state", "url", "version", "size", "snapshot_at", "problem"),
     )
-    if context.output.form.structured:
-        context.output.data(store)
+    if context.output.format.is_structured:
+        context.output.print_data(store)
     elif spare_servers is None:
         outside = f"The store is outside, in {store['backend']}."
         single = "One server keeps the store, in SQLite. To add another: dkron cluster join-command"
-        context.output.line(single if store["backend"] == "embedded" else outside)
+        context.output.print_line(single if store["backend"] == "embedded" else outside)
     else:
-        context.output.rows(store["members"], listing, "")
-        if context.output.form is Format.PRETTY:
-            context.output.line(
+        context.output.print_rows(store["members"], listing, "")
+        if context.output.format is OutputFormat.PRETTY:
+            context.output.print_line(
                 "The store has no majority." if spare_servers < 0 else f"Servers that may fail: {spare_servers}"
             )
             for member in store["members"]:  # the table may have shortened the problems
                 if member["problem"] and member["problem"] != "does not answer":
-                    context.output.line(plain(f"{member['node']}: {member['problem']}"))
-    return Exit.UNREACHABLE if spare_servers is not None and spare_servers < 0 else Exit.OK
+                    context.output.print_line(sanitize(f"{member['node']}: {member['problem']}"))
+    return ExitCode.UNREACHABLE if spare_servers is not None and spare_servers < 0 else ExitCode.OK
 
 
-def note_survivors(context: Context) -> None:
+def warn_if_quorum_lost(context: CommandContext) -> None:
     """If the store has no quorum, print which servers answer, and how recent their data is."""
     try:
         store = context.client.store()
@@ -124,58 +124,61 @@ def note_survivors(context: Context) -> None:
     for member in store["members"]:
         revision, decided = member.get("revision"), member.get("decided_until")
         state = member["problem"] if revision is None else _describe_revision(revision, decided)
-        context.note(plain(f"  {member['node']}: {state}"))
+        context.note(sanitize(f"  {member['node']}: {state}"))
 
 
 def _describe_revision(revision: int, decided: str | None) -> str:
-    return f"revision {revision}" + (f", decisions up to {show_time(decided)}" if decided else "")
+    return f"revision {revision}" + (f", decisions up to {format_time(decided)}" if decided else "")
 
 
-def recover_cluster(context: Context, arguments: Namespace) -> None:
-    from dkronpy.cluster.replication.control import Recover, ask_to_recover
-    from dkronpy.cluster.replication.files import DataDirectory, ReplicationError
+def recover_cluster(context: CommandContext, arguments: Namespace) -> None:
+    from dkronpy.cluster.replication.control_socket import RecoveryRequest
+    from dkronpy.cluster.replication.control_socket import request_recovery as ask_to_recover
+    from dkronpy.cluster.replication.data_directory import DataDirectory, ReplicationError
 
     if arguments.data_dir:
         data_dir = Path(arguments.data_dir)
     else:
         data_dir = load_config([f"--config={arguments.config}"] if arguments.config else []).settings.data_dir
     if arguments.snapshot is not None and not arguments.snapshot.is_file():
-        raise CommandError(f"--snapshot: no such file: {arguments.snapshot}", Exit.USAGE)
+        raise CommandError(f"--snapshot: no such file: {arguments.snapshot}", ExitCode.USAGE)
     file = None if arguments.snapshot is None else str(arguments.snapshot.absolute())
 
     def request_recovery(*, dry_run: bool) -> RecoveryPlan:
         try:
-            return ask_to_recover(DataDirectory(data_dir), Recover(dry_run, file, arguments.paused, arguments.force))
+            return ask_to_recover(
+                DataDirectory(data_dir), RecoveryRequest(dry_run, file, arguments.paused, arguments.force)
+            )
         except ReplicationError as error:
             raise CommandError(str(error)) from error
 
     plan = request_recovery(dry_run=not arguments.yes)
     for line in _describe_recovery(plan, file, paused=arguments.paused):
-        context.note(plain(line))
+        context.note(sanitize(line))
     if not arguments.yes:
         context.confirm("Are the missing servers down, and not just cut off?")
         request_recovery(dry_run=False)
     message = "Recovered: this server leads alone now, until others join it."
     if arguments.paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
-    context.output.done({"recovered": str(data_dir), "paused": arguments.paused}, message)
+    context.output.print_result({"recovered": str(data_dir), "paused": arguments.paused}, message)
 
 
 def _describe_recovery(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> Iterator[str]:
     """Yield lines that say which server has the newest data, what may be lost, and which runs may be repeated."""
-    from dkronpy.core.values.times import rfc3339
+    from dkronpy.core.values.times import format_rfc3339
 
     for server in plan.servers:
         if (progress := server.progress) is None:
             yield f"{server.name}: no data can be reached"
         else:
-            decided = rfc3339(progress.decided) if progress.decided else None
+            decided = format_rfc3339(progress.decided) if progress.decided else None
             yield f"{server.name}: {_describe_revision(progress.revision, decided)}"
     revisions = {server.name: server.progress.revision for server in plan.servers if server.progress is not None}
     if snapshot is None and revisions and revisions.get(plan.name) == max(revisions.values()):
         yield f"Of the servers that answer, {plan.name} has the newest data."
     source = "its own data" if snapshot is None else f"the snapshot {snapshot}"
-    decided = f", which has the decisions up to {show_time(rfc3339(plan.decided))}" if plan.decided else ""
+    decided = f", which has the decisions up to {format_time(format_rfc3339(plan.decided))}" if plan.decided else ""
     yield f"{plan.name} continues alone with {source}{decided}."
     lost = "What the other servers have stored without it" if snapshot is None else "What is newer than the snapshot"
     yield f"{lost} is lost: changes of jobs and settings, and results."

@@ -5,9 +5,9 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Format, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, add_repeatable
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Listing, OutputFormat
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, add_repeatable
 
 if TYPE_CHECKING:
     from dkronpy.client import ClusterSettings
@@ -21,43 +21,43 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_settings,
         "change the time zone, or the environment variables of all runs",
-        more="Variables of a job or a trigger override these. Variables that are not named here stay as they are.\n"
+        details="Variables of a job or a trigger override these. Variables that are not named here stay as they are.\n"
         "To see first which jobs another time zone moves: dkron whatif --timezone ZONE",
         examples=[
             "dkron settings set --env HTTPS_PROXY=http://proxy:3128 --unset OLD_PROXY",
             "dkron settings set --timezone Europe/Berlin",
         ],
     )
-    add_pairs(change, "--env", "set a variable", "NAME=VALUE")
+    add_pair_option(change, "--env", "set a variable", "NAME=VALUE")
     add_repeatable(change, "--unset", "NAME", "remove a variable", default=[])
     change.add_argument("--timezone", metavar="ZONE", default="", help="the IANA time zone of jobs that name none")
 
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("VALUE", "value"),
     ),
     ("name", "value"),
 )
 
 
-def show_settings(context: Context, _arguments: Namespace) -> None:
+def show_settings(context: CommandContext, _arguments: Namespace) -> None:
     _print_settings(context, context.client.settings())
 
 
-def set_settings(context: Context, arguments: Namespace) -> None:
+def set_settings(context: CommandContext, arguments: Namespace) -> None:
     old = context.client.settings()["env"]
     env = {name: value for name, value in old.items() if name not in arguments.unset} | dict(arguments.env)
     _print_settings(context, context.client.put_settings(env, timezone=arguments.timezone))
 
 
-def _print_settings(context: Context, settings: ClusterSettings) -> None:
-    if context.output.form.structured:
-        context.output.data(settings)
+def _print_settings(context: CommandContext, settings: ClusterSettings) -> None:
+    if context.output.format.is_structured:
+        context.output.print_data(settings)
         return
     if timezone := settings.get("timezone"):  # servers of 0.2.0 don't send it
-        print_line = context.output.line if context.output.form is Format.PRETTY else context.note
+        print_line = context.output.print_line if context.output.format is OutputFormat.PRETTY else context.note
         print_line(f"Jobs without a time zone run in {timezone}.")
     variables = [{"name": name, "value": value} for name, value in sorted(settings["env"].items())]
-    context.output.rows(variables, _LISTING, "No environment variables are set for all runs.")
+    context.output.print_rows(variables, _LISTING, "No environment variables are set for all runs.")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Field
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Detail
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Standby
@@ -21,14 +21,14 @@ def add_commands(commands: Subcommands) -> None:
         "status",
         show_standby,
         "show whether this cluster schedules or stands by, and whether it could take over",
-        more="Exits with 1 if the two clusters don't work together, or if something is missing here.",
+        details="Exits with 1 if the two clusters don't work together, or if something is missing here.",
     )
     promote = add_command(
         group,
         "promote",
         promote_standby,
         "make this cluster schedule, and the other one stand by",
-        more="If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy "
+        details="If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy "
         "are caught up as after an outage.",
         examples=["dkron standby promote --api https://cron.west.example.com"],
     )
@@ -38,29 +38,29 @@ def add_commands(commands: Subcommands) -> None:
         "follow",
         follow_other,
         "make this cluster stand by, and replace its jobs with those of the other one",
-        more="For a cluster that is not a copy of the other. To switch between the two of a pair, use promote.",
+        details="For a cluster that is not a copy of the other. To switch between the two of a pair, use promote.",
     )
     follow.add_argument("--yes", action="store_true", help="do not ask")
 
 
-def show_standby(context: Context, _arguments: Namespace) -> Exit:
+def show_standby(context: CommandContext, _arguments: Namespace) -> ExitCode:
     state = context.client.standby()
     role = "stands by" if state["standby"] else "schedules"
-    since = f" since {show_time(state['since'])}" if state["since"] else ""
+    since = f" since {format_time(state['since'])}" if state["since"] else ""
     fields = [
-        Field("This cluster", role + since + (", and is switching" if state["switching"] else "")),
-        Field("Other cluster", ", ".join(state["other"]) or "none is set (standby-of)"),
+        Detail("This cluster", role + since + (", and is switching" if state["switching"] else "")),
+        Detail("Other cluster", ", ".join(state["other"]) or "none is set (standby-of)"),
     ]
     if state["standby"]:
         automatic = f", or after a silence of {state['after']}" if state["after"] else ""
-        copied = show_time(state["copied_at"]) if state["copied_at"] else "none yet"
-        fields += [Field("Takes over", f"on command{automatic}"), Field("Last copy", copied)]
-    fields += [Field("Trouble", state["trouble"], "red"), Field("Missing", "\n".join(state["missing"]), "yellow")]
-    context.output.fields(state, fields)
-    return Exit.FAILED if state["trouble"] or state["missing"] else Exit.OK
+        copied = format_time(state["copied_at"]) if state["copied_at"] else "none yet"
+        fields += [Detail("Takes over", f"on command{automatic}"), Detail("Last copy", copied)]
+    fields += [Detail("Trouble", state["trouble"], "red"), Detail("Missing", "\n".join(state["missing"]), "yellow")]
+    context.output.print_details(state, fields)
+    return ExitCode.FAILED if state["trouble"] or state["missing"] else ExitCode.OK
 
 
-def promote_standby(context: Context, arguments: Namespace) -> None:
+def promote_standby(context: CommandContext, arguments: Namespace) -> None:
     before = context.client.standby()
     state = _require_completed(context.client.promote(force=arguments.force))
     for problem in before["missing"]:
@@ -76,18 +76,18 @@ def promote_standby(context: Context, arguments: Namespace) -> None:
         )
     else:
         message = "This cluster schedules now, and the other one stands by."
-    context.output.done(state, message)
+    context.output.print_result(state, message)
 
 
-def follow_other(context: Context, arguments: Namespace) -> None:
+def follow_other(context: CommandContext, arguments: Namespace) -> None:
     if not arguments.yes:
         context.confirm(f"Stop scheduling on {context.url}, and delete its jobs that the other cluster lacks?")
     state = _require_completed(context.client.follow_other())
-    context.output.done(state, "This cluster stands by, and copies the other one.")
+    context.output.print_result(state, "This cluster stands by, and copies the other one.")
 
 
 def _require_completed(state: Standby) -> Standby:
     """Return the state, or raise CommandError if the two clusters are still swapping roles."""
     if state["switching"]:
-        raise CommandError("the switch has begun, but is not complete: see dkron standby status", Exit.UNREACHABLE)
+        raise CommandError("the switch has begun, but is not complete: see dkron standby status", ExitCode.UNREACHABLE)
     return state

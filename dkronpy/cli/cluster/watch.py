@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Output, plain, state_style
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Output, sanitize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.base.terminal import shortened, show_elapsed, show_relative, width
-from dkronpy.cli.runs.executions import cause
+from dkronpy.cli.base.terminal import format_elapsed, format_relative, measure_width, shorten_text
+from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ def add_commands(commands: Subcommands) -> None:
         "watch",
         watch_cluster,
         "show nodes, running jobs and upcoming fires live",
-        more="Runs until Ctrl-C, and reconnects if the server restarts. Without a terminal, prints once and exits.",
+        details="Runs until Ctrl-C, and reconnects if the server restarts. Without a terminal, prints once and exits.",
         examples=["dkron watch", "dkron watch --once"],
     )
     watch.add_argument(
@@ -41,18 +41,18 @@ def add_commands(commands: Subcommands) -> None:
     watch.add_argument("--once", action="store_true", help="print once and exit")
 
 
-def watch_cluster(context: Context, arguments: Namespace) -> None:
-    if context.output.form.structured:
-        context.output.data({"overview": context.client.overview(), "members": context.client.members()})
+def watch_cluster(context: CommandContext, arguments: Namespace) -> None:
+    if context.output.format.is_structured:
+        context.output.print_data({"overview": context.client.overview(), "members": context.client.members()})
         return
     if arguments.once or not sys.stdout.isatty():
         for line in _render_screen(context, context.now):
-            context.output.line(line)
+            context.output.print_line(line)
         return
     _redraw_forever(context, max(arguments.interval, 0.1))
 
 
-def _redraw_forever(context: Context, interval: float) -> NoReturn:
+def _redraw_forever(context: CommandContext, interval: float) -> NoReturn:
     """Redraw the screen again and again, on the terminal's alternate screen."""
     context.output.write("\x1b[?1049h\x1b[?25l")  # enter the alternate screen, and hide the cursor
     try:
@@ -60,7 +60,7 @@ def _redraw_forever(context: Context, interval: float) -> NoReturn:
             try:
                 lines = _render_screen(context, datetime.now(UTC))
             except (Unreachable, Unavailable) as error:
-                lines = [context.output.styled(f"{plain(str(error))}; retrying …", "red")]
+                lines = [context.output.apply_style(f"{sanitize(str(error))}; retrying …", "red")]
             # Overwrite the screen from its top (H), and erase the rest of each line (K) and of the screen (J).
             shown = "\n".join(f"{line}\x1b[K" for line in lines[: context.output.terminal.size[1]])
             context.output.write(f"\x1b[H{shown}\x1b[J")
@@ -70,7 +70,7 @@ def _redraw_forever(context: Context, interval: float) -> NoReturn:
         context.output.write("\x1b[?25h\x1b[?1049l")
 
 
-def _render_screen(context: Context, now: datetime) -> list[str]:
+def _render_screen(context: CommandContext, now: datetime) -> list[str]:
     """Return the lines of the whole screen; they fit on it unless there are too many nodes."""
     overview, members = context.client.overview(), context.client.members()
     height = context.output.terminal.size[1]
@@ -78,7 +78,7 @@ def _render_screen(context: Context, now: datetime) -> list[str]:
     # The nodes get up to a third of the screen. The other three tables share the rest.
     remaining = max(height - 2 - len(nodes[: height // 3]) - 4 * _TABLE_OVERHEAD_LINES, 6)
     running = [_format_run_row(run, now) for run in overview["runs"]]
-    upcoming = [(show_relative(fire["time"], now), fire["job"]) for fire in overview["upcoming"]]
+    upcoming = [(format_relative(fire["time"], now), fire["job"]) for fire in overview["upcoming"]]
     failed = [_format_problem_row(run, now) for run in overview["problems"]]
     heights = _allocate_lines(remaining, (len(running), len(upcoming), len(failed)))
     return [
@@ -118,11 +118,11 @@ def _render_headline(output: Output, overview: dict[str, Any], now: datetime) ->
         (f"{failures} failed or missed" if failures else "", "red"),
     ]
     line, remaining = "", output.terminal.size[0]
-    for text, style in ((plain(text), style) for text, style in parts if text):
-        if width(text) > remaining:
-            return line + (output.styled(shortened(text, remaining), style) if remaining > 1 else "")
-        line += output.styled(text, style) + _HEADLINE_GAP
-        remaining -= width(text) + len(_HEADLINE_GAP)
+    for text, style in ((sanitize(text), style) for text, style in parts if text):
+        if measure_width(text) > remaining:
+            return line + (output.apply_style(shorten_text(text, remaining), style) if remaining > 1 else "")
+        line += output.apply_style(text, style) + _HEADLINE_GAP
+        remaining -= measure_width(text) + len(_HEADLINE_GAP)
     return line.rstrip()
 
 
@@ -134,20 +134,23 @@ def _format_node_row(member: Member, leader: str | None) -> tuple[str, ...]:
 
 
 def _format_run_row(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
-    return run["job_name"], run["node_name"], run["state"], show_elapsed(run["started_at"], None, now)
+    return run["job_name"], run["node_name"], run["state"], format_elapsed(run["started_at"], None, now)
 
 
 def _format_problem_row(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
-    why = cause(run) or (f"exit code {run['exit_code']}" if run["exit_code"] else "")
-    return show_relative(run["finished_at"] or run["fire_time"], now), run["job_name"], run["state"], why
+    why = describe_cause(run) or (f"exit code {run['exit_code']}" if run["exit_code"] else "")
+    return format_relative(run["finished_at"] or run["fire_time"], now), run["job_name"], run["state"], why
 
 
 def _render_table(output: Output, title: str, headers: str, rows: Sequence[Sequence[str]]) -> list[str]:
     """Return a blank line, the title and the lines of a table. `headers` are separated by spaces."""
     columns = [
         Column(
-            name, itemgetter(number), least=_MIN_COLUMN_CHARS, style=state_style if name in ("STATE", "STATUS") else ""
+            name,
+            itemgetter(number),
+            min_width=_MIN_COLUMN_CHARS,
+            style=state_style if name in ("STATE", "STATUS") else "",
         )
         for number, name in enumerate(headers.split())
     ]
-    return ["", output.styled(title, "bold"), *(output.table(rows, columns) if rows else ["none"])]
+    return ["", output.apply_style(title, "bold"), *(output.render_table(rows, columns) if rows else ["none"])]

@@ -11,18 +11,18 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Format, Listing, plain, state_style
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.base.terminal import Progress
+from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.schedules import describe_fire
-from dkronpy.cli.jobs.shadows import require_shadows
+from dkronpy.cli.jobs.shadows import require_shadow_support
 from dkronpy.client import NotFound, Refused, Unavailable
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply_kinds import Plan
+    from dkronpy.cli.jobs.apply_kinds import PlannedChange
     from dkronpy.client import Applied, WhatIf
-    from dkronpy.util.files.documents import Document
+    from dkronpy.util.files.documents import FileDocument
 
 _HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
@@ -56,7 +56,7 @@ def _add_apply(commands: Subcommands, name: str, summary: str) -> None:
         "apply",
         apply_files,
         summary,
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=[f"{name} jobs.yml --dry-run", f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -"],
     )
     command.add_argument("files", metavar="FILE", nargs="+")
@@ -65,9 +65,9 @@ def _add_apply(commands: Subcommands, name: str, summary: str) -> None:
     )
 
 
-def apply_files(context: Context, arguments: Namespace) -> Exit:
+def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     problems: list[str] = []
-    jobs, plans = sort_documents(context, read_files(arguments.files), problems)
+    jobs, plans = split_documents(context, read_files(arguments.files), problems)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
@@ -75,86 +75,88 @@ def apply_files(context: Context, arguments: Namespace) -> Exit:
         rows = _send_jobs(context, jobs, problems, dry_run=True, plans=plans)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
-        return Exit.OK
+        return ExitCode.OK
     results: list[Any] = []
     try:
         for plan in _plan_escalation_targets(plans):
             _write_plan(context, plan)
         for plan in plans:
             _write_plan(context, plan)
-            results.append(plan.row())
+            results.append(plan.to_row())
         results += _send_jobs(context, jobs, [], dry_run=False, plans=plans)
     finally:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
     if failed := [row for row in results if row["action"] == "failed"]:
         hint = f"{len(failed)} jobs were not written: apply again"
-        raise CommandError(failed[0]["problem"], Exit.UNREACHABLE, (hint,))
-    return Exit.FAILED if any("problem" in row for row in results) else Exit.OK
+        raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))
+    return ExitCode.FAILED if any("problem" in row for row in results) else ExitCode.OK
 
 
-def _print_dry_run(context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]) -> None:
+def _print_dry_run(
+    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
+) -> None:
     """Print the changes to the definitions, and to the runs. The tabular format has no place for the latter."""
-    response = None if context.output.form is Format.TABULAR else _fetch_run_changes(context, jobs, plans, rows)
+    response = None if context.output.format is OutputFormat.TABULAR else _fetch_run_changes(context, jobs, plans, rows)
     runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}
-    rows = [*(plan.row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
+    rows = [*(plan.to_row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
     print_changes(context, rows, detailed=True)
-    if response and context.output.form is Format.PRETTY:
+    if response and context.output.format is OutputFormat.PRETTY:
         from dkronpy.cli.jobs.whatif_report import print_report
 
-        context.output.line()
+        context.output.print_line()
         print_report(context, response)
 
 
 def _fetch_run_changes(
-    context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]
+    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
 ) -> WhatIf | None:
     """Ask the server how the next month's runs would change. Return None if no job or calendar would be written, or if
     the server refuses the request."""
     unaffected = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
     request: dict[str, Any] = {
         "jobs": [job.value for job in jobs if str(job.value["name"]) not in unaffected],
-        "calendars": {plan.name: plan.written for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
+        "calendars": {plan.name: plan.document for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
     }
     if not any(request.values()):
         return None
     try:
         # JSON and YAML output has no place for the busiest minutes, so the server need not count them.
-        return context.client.what_if(request | ({"busiest": 0} if context.output.form.structured else {}))
+        return context.client.what_if(request | ({"busiest": 0} if context.output.format.is_structured else {}))
     except Refused as error:
         why = f"{context.client.url} runs an older version" if isinstance(error, NotFound) else error
         context.warn(f"the changes to the next month's runs are not shown: {why}")
         return None
 
 
-def read_files(names: Sequence[str]) -> list[Document]:
+def read_files(names: Sequence[str]) -> list[FileDocument]:
     """Return the documents of these files and directories. Raises CommandError."""
-    from dkronpy.cli.base.files import documents_in
+    from dkronpy.cli.base.files import list_document_files
 
-    return [document for name in names for file in documents_in(name) for document in _read_file(file)]
+    return [document for name in names for file in list_document_files(name) for document in _read_file(file)]
 
 
-def _read_file(name: str) -> list[Document]:
+def _read_file(name: str) -> list[FileDocument]:
     """Return the documents of a file. Raises CommandError if it is unreadable, or of another format such as a
     crontab."""
-    from dkronpy.cli.base.files import display_name, read_argument
+    from dkronpy.cli.base.files import display_name, read_input_file
     from dkronpy.util.files.documents import read_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
 
-    source, text = display_name(name), read_argument(name)
+    source, text = display_name(name), read_input_file(name)
     if kind := kind_of_text(text, source):
-        raise CommandError(f"{source} is {kind}", Exit.USAGE)
-    with as_usage_error(), Progress(f"reading {source}, kB") as progress:
+        raise CommandError(f"{source} is {kind}", ExitCode.USAGE)
+    with as_usage_error(), ProgressLine(f"reading {source}, kB") as progress:
         documents = read_documents(text, source, lambda results, total: progress.update(results >> 10, total >> 10))
     for document in documents:
         if kind := kind_of_document(document.value, source):
-            raise CommandError(f"{document.place} is {kind}", Exit.USAGE)
+            raise CommandError(f"{document.location} is {kind}", ExitCode.USAGE)
     if not documents:
-        raise CommandError(f"{source} is empty", Exit.USAGE)
+        raise CommandError(f"{source} is empty", ExitCode.USAGE)
     return [part for document in documents for part in _unwrap_job_list(document)]
 
 
-def _unwrap_job_list(document: Document) -> list[Document]:
+def _unwrap_job_list(document: FileDocument) -> list[FileDocument]:
     """Split `jobs: […]` into a document for each job. Raises CommandError for similar layouts that aren't supported."""
     if not isinstance(document.value, dict) or "name" in document.value:
         return [document]
@@ -162,7 +164,7 @@ def _unwrap_job_list(document: Document) -> list[Document]:
     jobs: object = value.get("jobs", value)
     if isinstance(jobs, list) and len(value) == 1:
         items = enumerate(cast("list[object]", jobs), 1)
-        return [document._replace(place=f"{document.place}, item {index}", value=item) for index, item in items]
+        return [document._replace(location=f"{document.location}, item {index}", value=item) for index, item in items]
     if isinstance(jobs, dict) and (job_key := _find_job_key(cast("dict[Any, Any]", jobs))):
         problem = f"write a list of jobs, each with its name: - name: {job_key}"
     elif "jobs" not in value:
@@ -172,7 +174,7 @@ def _unwrap_job_list(document: Document) -> list[Document]:
         problem = f"remove {others}, or write the jobs in a file of their own"
     else:
         problem = "jobs: must be a list of jobs, each with a name"
-    raise CommandError(f"{document.place}: {problem}", Exit.USAGE)
+    raise CommandError(f"{document.location}: {problem}", ExitCode.USAGE)
 
 
 def _find_job_key(fields: dict[Any, Any]) -> str:
@@ -181,12 +183,12 @@ def _find_job_key(fields: dict[Any, Any]) -> str:
     return str(next(jobs, ""))
 
 
-def sort_documents(
-    context: Context, documents: Sequence[Document], problems: list[str]
-) -> tuple[list[Document], list[Plan]]:
+def split_documents(
+    context: CommandContext, documents: Sequence[FileDocument], problems: list[str]
+) -> tuple[list[FileDocument], list[PlannedChange]]:
     """Return the documents that are jobs, and a planned change for each other document. Append errors to `problems`."""
-    jobs: list[Document] = []
-    plans: list[Plan] = []
+    jobs: list[FileDocument] = []
+    plans: list[PlannedChange] = []
     places: dict[tuple[str, object], str] = {}
     objects = (document.value for document in documents if isinstance(document.value, dict))
     channels = {str(value.get("name")) for value in objects if value.get("kind") == "channel"}
@@ -206,10 +208,10 @@ def sort_documents(
         elif kind == "job":
             jobs.append(document._replace(value={key: data[key] for key in data if key != "kind"}))
         else:
-            from dkronpy.cli.jobs.apply_kinds import planned
+            from dkronpy.cli.jobs.apply_kinds import plan_change
 
             try:
-                plans.append(planned(context.client, document, channels))
+                plans.append(plan_change(context.client, document, channels))
             except ValueError as error:
                 problems.extend(f"{place}: {line}" for line in str(error).splitlines())
         places.setdefault((kind, str(name)), place)
@@ -217,42 +219,47 @@ def sort_documents(
 
 
 def _send_jobs(
-    context: Context, jobs: Sequence[Document], problems: list[str], *, dry_run: bool, plans: Sequence[Plan]
+    context: CommandContext,
+    jobs: Sequence[FileDocument],
+    problems: list[str],
+    *,
+    dry_run: bool,
+    plans: Sequence[PlannedChange],
 ) -> list[Any]:
     """Send the jobs, and return a row for each. Raises CommandError with the earlier `problems` and the server's."""
     pending_objects: dict[str, Any] = {}
     if dry_run:
         # The jobs may refer to calendars and channels that have not been written yet.
-        pending_objects["calendars"] = {plan.name: plan.written for plan in plans if plan.kind == "calendar"}
+        pending_objects["calendars"] = {plan.name: plan.document for plan in plans if plan.kind == "calendar"}
         pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
     rows: list[Any] = []
     try:
         if jobs:
-            with Progress("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
+            with ProgressLine("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
                 if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
                     progress.update(len(jobs))
                 rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **pending_objects)
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        problems += [placed_problem(field.field, field.message, jobs) for field in error.errors]
+        problems += [locate_problem(field.field, field.message, jobs) for field in error.errors]
     if problems:
         outcome = "nothing was written" if dry_run or not plans else "no job was written"
-        raise CommandError(f"{outcome}: the files have errors", Exit.USAGE, tuple(problems))
+        raise CommandError(f"{outcome}: the files have errors", ExitCode.USAGE, tuple(problems))
     return rows
 
 
-def _apply(context: Context, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
+def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
     if any(job.get("shadow") for job in jobs):
-        require_shadows(context)
+        require_shadow_support(context)
     try:
         return [*context.client.apply(jobs, **options)]
     except NotFound:
         message = f"{context.client.url} runs an older version, which can't check jobs in this way: upgrade it"
-        raise CommandError(message, Exit.FAILED) from None
+        raise CommandError(message, ExitCode.FAILED) from None
 
 
-class InvalidJob(Exception):
+class InvalidJobError(Exception):
     """A job is invalid. `errors` holds pairs of a field and a message."""
 
     def __init__(self, errors: Sequence[tuple[str, str]]) -> None:
@@ -260,17 +267,19 @@ class InvalidJob(Exception):
         self.errors = errors
 
 
-def check_job(context: Context, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
+def check_job(context: CommandContext, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
     """Validate a job on the server as if `secrets` existed, and return what would change. Raises InvalidJobError."""
     try:
         return _apply(context, [job], dry_run=True, secrets=secrets)[0]
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        raise InvalidJob([(_JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]) from error
+        raise InvalidJobError(
+            [(_JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
+        ) from error
 
 
-def placed_problem(field: str, message: str, jobs: Sequence[Document]) -> str:
+def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> str:
     """Prefix an error from the server with the file position and the name of the job that it concerns."""
     match = _JOB_INDEX_PATTERN.match(field)
     if match is None:
@@ -280,7 +289,7 @@ def placed_problem(field: str, message: str, jobs: Sequence[Document]) -> str:
     return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
 
 
-def _plan_escalation_targets(plans: Sequence[Plan]) -> list[Plan]:
+def _plan_escalation_targets(plans: Sequence[PlannedChange]) -> list[PlannedChange]:
     """Return plans that create the new channels to which other channels escalate, because those must exist first. The
     plans leave out the channels' own escalations, since two channels may name each other."""
     channels = [plan for plan in plans if plan.kind == "channel"]
@@ -288,37 +297,37 @@ def _plan_escalation_targets(plans: Sequence[Plan]) -> list[Plan]:
     return [plan.without("escalate") for plan in channels if plan.old is None and plan.name in targets]
 
 
-def _write_plan(context: Context, plan: Plan) -> None:
+def _write_plan(context: CommandContext, plan: PlannedChange) -> None:
     """Write an object other than a job, if it has changed. Record a refusal in `plan.problem`."""
-    from dkronpy.cli.jobs.apply_kinds import write
+    from dkronpy.cli.jobs.apply_kinds import write_change
 
     if plan.old == plan.new:
         return
     try:
-        write(context.client, plan)
+        write_change(context.client, plan)
     except Unavailable:
         raise
     except Refused as error:
         plan.problem = "; ".join(f"{field.field}: {field.message}" for field in error.errors) or str(error)
 
 
-def print_changes(context: Context, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:
+def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:
     """Print what happened to each object, or what would happen."""
     output = context.output
-    if output.form.structured:
-        output.data(rows)
-    elif output.form is Format.TABULAR:
+    if output.format.is_structured:
+        output.print_data(rows)
+    elif output.format is OutputFormat.TABULAR:
         shown = (
             {"name": _format_label(row), "action": row["action"], "fields": ",".join(_list_fields(row))} for row in rows
         )
-        output.rows(shown, Listing((), ("name", "action", "fields")), "")
+        output.print_rows(shown, Listing((), ("name", "action", "fields")), "")
     else:
         for row in rows:
             fields = f" ({', '.join(_list_fields(row))})" if row["action"] == "changed" and not detailed else ""
-            output.line(plain(f"{row['action']:9} {_format_label(row)}{fields}"), state_style(row["action"]))
+            output.print_line(sanitize(f"{row['action']:9} {_format_label(row)}{fields}"), state_style(row["action"]))
             if detailed:
-                for text, style in difference(row):
-                    output.line(text, style)
+                for text, style in format_diff(row):
+                    output.print_line(text, style)
     for row in rows:
         if "problem" in row:
             context.warn(f"{_format_label(row)}: {row['problem']}")
@@ -338,14 +347,14 @@ def _list_fields(row: Mapping[str, Any]) -> list[str]:
     return [change["field"] for change in row["changes"]]
 
 
-def difference(row: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def format_diff(row: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield (line, style) pairs that show the old and new values of an object, and the next times that a job is due."""
     for change in row["changes"]:
-        yield f"    {plain(change['field'])}:", ""
+        yield f"    {sanitize(change['field'])}:", ""
         for sign, style, value in (("-", "red", change["old"]), ("+", "green", change["new"])):
             if value not in (None, ""):
                 lines = (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)).split("\n")
-                yield from ((f"      {sign} {plain(line)}".rstrip(), style) for line in lines)
+                yield from ((f"      {sign} {sanitize(line)}".rstrip(), style) for line in lines)
     fires = row.get("fires", {})
     before, after = ([describe_fire(fire) for fire in fires.get(key, ())] for key in ("old", "new"))
     if before or after:

@@ -13,22 +13,22 @@ from pydantic import Field
 from dkronpy.client import Client, NotFound, Refused
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Calendar
-from dkronpy.core.model.outage import OWNER, Escalation
-from dkronpy.core.model.records import WrittenSettings
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.planner.timing.calendars import coverage, prepared
+from dkronpy.core.model.outage import OWNER_CHANNEL, Escalation
+from dkronpy.core.model.records import ClusterSettingsSpec
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.planner.timing.calendars import prepare_calendar, summarize_events
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import Document as Record
-from dkronpy.core.values.document import differences, written_fields
-from dkronpy.core.values.fields import SpecError, Text, check_group_name, check_name, validated
-from dkronpy.features.alerts.model.channel import Channel, record_in
-from dkronpy.features.alerts.model.channel_kinds import KINDS as CHANNEL_KINDS
+from dkronpy.core.values.document import diff_documents, writable_fields
+from dkronpy.core.values.fields import SpecError, Text, check_group_name, check_name, parse_document
+from dkronpy.features.alerts.model.channel import Channel, field_record_type
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import without_secrets
-from dkronpy.util.files.documents import Document, with_texts
+from dkronpy.util.files.documents import FileDocument, floats_to_text
 
 Json = dict[str, Any]
-SETTINGS: Final = "cluster"
+SETTINGS_NAME: Final = "cluster"
 """The name under which the cluster's settings are reported, since they have no name of their own."""
 
 
@@ -49,24 +49,24 @@ class _KindHandler:
 
 
 @dataclass
-class Plan:
+class PlannedChange:
     """The change to one object. `old` and `new` hold the fields that users can write, with all defaults filled in.
     `document` holds the fields as the file gives them, and is sent to the server."""
 
     kind: str
     name: str
-    written: Json
+    document: Json
     new: Json
     old: Json | None
     defaults: Json
     warnings: list[Json] = field(default_factory=list[Json])
     problem: str = ""
 
-    def without(self, field: str) -> Plan:
+    def without(self, field: str) -> PlannedChange:
         """Return a plan that leaves out a field."""
-        return replace(self, written={key: value for key, value in self.written.items() if key != field})
+        return replace(self, document={key: value for key, value in self.document.items() if key != field})
 
-    def row(self) -> Json:
+    def to_row(self) -> Json:
         """Return a report on the change, in the form in which the server reports on applied jobs."""
         action = "changed" if self.old != self.new else "unchanged"
         if self.old is None:
@@ -75,23 +75,23 @@ class Plan:
             "kind": self.kind,
             "name": self.name,
             "action": "refused" if self.problem else action,
-            "changes": differences(self.old, self.new, self.defaults),
+            "changes": diff_documents(self.old, self.new, self.defaults),
             **({"problem": self.problem} if self.problem else {}),
             **({"warnings": self.warnings} if self.warnings else {}),
         }
 
 
-def planned(client: Client, document: Document, channels: Collection[str] = ()) -> Plan:
+def plan_change(client: Client, document: FileDocument, channels: Collection[str] = ()) -> PlannedChange:
     """Validate a document, and compare it with the server's version. `channels` names all channels that the applied
     files define. Raises ValueError with a line for each problem."""
-    data: Json = with_texts(document.value)
+    data: Json = floats_to_text(document.value)
     kind = str(data.pop("kind"))
-    handler = KINDS[kind]
-    name = data.pop("name", SETTINGS if kind == "settings" else None)
+    handler = HANDLERS_BY_KIND[kind]
+    name = data.pop("name", SETTINGS_NAME if kind == "settings" else None)
     if not isinstance(name, str):
         raise ValueError(f"{kind}: name: must be a string")
-    errors = unknown_fields(handler.record, data, handler.read_only_fields)
-    if kind == "settings" and name != SETTINGS:
+    errors = find_unknown_fields(handler.record, data, handler.read_only_fields)
+    if kind == "settings" and name != SETTINGS_NAME:
         errors.append(("name", "settings have no name: remove it"))
     written = _keep_writable(data, handler.record)
     try:
@@ -109,19 +109,21 @@ def planned(client: Client, document: Document, channels: Collection[str] = ()) 
         raise ValueError("\n".join(problems)) from error
     except ValueError as error:
         raise ValueError(f"{kind}/{name}: {error}") from error
-    plan = Plan(kind, name, written, _to_document(record), old, _get_defaults(handler.record))
-    if isinstance(record, WrittenSettings) and old is not None:
+    plan = PlannedChange(kind, name, written, _to_document(record), old, _get_defaults(handler.record))
+    if isinstance(record, ClusterSettingsSpec) and old is not None:
         # Settings without a time zone keep the current one.
         plan.new["timezone"] = record.timezone or old["timezone"]
     if isinstance(record, Calendar) and record.icalendar:
-        plan.written["icalendar"] = record.icalendar  # validation has shortened a long text
-        plan.warnings = [{"field": "icalendar", "message": text} for text in coverage(record, time.time_ns())[1]]
+        plan.document["icalendar"] = record.icalendar  # validation has shortened a long text
+        plan.warnings = [
+            {"field": "icalendar", "message": text} for text in summarize_events(record, time.time_ns())[1]
+        ]
     return plan
 
 
-def write(client: Client, plan: Plan) -> None:
+def write_change(client: Client, plan: PlannedChange) -> None:
     """Write the planned change. These kinds have no versions, so the last write wins."""
-    KINDS[plan.kind].write(client, plan.name, plan.written)
+    HANDLERS_BY_KIND[plan.kind].write(client, plan.name, plan.document)
 
 
 def _keep_writable(data: Mapping[str, Any], record: type[Record]) -> Json:
@@ -130,21 +132,21 @@ def _keep_writable(data: Mapping[str, Any], record: type[Record]) -> Json:
 
 def _to_document(record: Record) -> Json:
     """Return a record's fields without its name, which not all kinds have."""
-    return {field: value for field, value in record.document().items() if field != "name"}
+    return {field: value for field, value in record.to_document().items() if field != "name"}
 
 
 def _get_defaults(record: type[Record]) -> Json:
     """Return the defaults of the fields that users can leave out."""
-    required: Json = {field.name: msgspec.UNSET for field in written_fields(record) if field.required}
-    return {field: value for field, value in record(**required).document().items() if field not in required}
+    required: Json = {field.name: msgspec.UNSET for field in writable_fields(record) if field.required}
+    return {field: value for field, value in record(**required).to_document().items() if field not in required}
 
 
 def _validate(record: type[Record], data: Json) -> Record:
     """Return the object that a document describes. Raises SpecError."""
     if record is not Calendar:
-        return validated(record, data)
+        return parse_document(record, data)
     try:
-        return prepared(validated(Calendar, with_offsets(data)), time.time_ns())
+        return prepare_calendar(parse_document(Calendar, add_time_offsets(data)), time.time_ns())
     except ScheduleError as error:
         raise SpecError([(error.field, str(error))]) from error
 
@@ -152,18 +154,18 @@ def _validate(record: type[Record], data: Json) -> Record:
 def _fetch_stored(client: Client, kind: str, name: str) -> Json | None:
     """Return the server's version of an object; None if there is none. Raises ValueError for an invalid name."""
     try:
-        existing = KINDS[kind].read(client, name)
+        existing = HANDLERS_BY_KIND[kind].read(client, name)
     except NotFound:
         return None
     return {**existing} if existing.get("defined", True) else None  # a group can be in use but undefined
 
 
-def _plan_channel_change(client: Client, name: str, written: Json, pending_channels: Collection[str]) -> Plan:
+def _plan_channel_change(client: Client, name: str, written: Json, pending_channels: Collection[str]) -> PlannedChange:
     """Plan the change of a channel by a dry run on the server, which alone can compare its secrets."""
     escalation = _get_escalation(written)
     # The server would reject an escalation to a channel that doesn't exist yet. In the dry run, the built-in channel
     # `owner` stands in for such channels.
-    targets = [OWNER if other in pending_channels else other for other in escalation["to"]]
+    targets = [OWNER_CHANNEL if other in pending_channels else other for other in escalation["to"]]
     request = written | {"escalate": escalation | {"to": targets}} if targets else written
     try:
         response: Json = {**client.put_channel(name, request, dry_run=True)}
@@ -180,14 +182,16 @@ def _plan_channel_change(client: Client, name: str, written: Json, pending_chann
     defaults = {key: value for key, value in _get_defaults(Channel).items() if new.get(key) is not None}
     # The settings of each kind of channel, such as `mail`, have defaults of their own.
     defaults |= {
-        key: _get_defaults(record) for key in defaults.keys() & CHANNEL_KINDS.keys() if (record := record_in(key))
+        key: _get_defaults(record)
+        for key in defaults.keys() & CHANNEL_KINDS.keys()
+        if (record := field_record_type(key))
     }
-    return Plan("channel", name, written, new, old, without_secrets(defaults))
+    return PlannedChange("channel", name, written, new, old, without_secrets(defaults))
 
 
 def _get_escalation(channel: Json) -> Json:
     """Return the `escalate` field of a channel's document. If that is missing or malformed, its list `to` is empty."""
-    match Escalation.expanded(channel.get("escalate")):
+    match Escalation.expand_shorthand(channel.get("escalate")):
         case {"to": list(names), **rest}:
             return {**rest, "to": [str(name) for name in cast("list[object]", names)]}
         case _:
@@ -202,7 +206,7 @@ def _mark_changed_secrets(document: Json, changed: Iterable[str], present: Itera
     return document
 
 
-KINDS: Final[dict[str, _KindHandler]] = {
+HANDLERS_BY_KIND: Final[dict[str, _KindHandler]] = {
     "group": _KindHandler(
         _GroupDocument,
         lambda client, name: client.group(check_group_name(name)),
@@ -228,7 +232,7 @@ KINDS: Final[dict[str, _KindHandler]] = {
         frozenset({"built_in", "updated_at", "updated_by"}),
     ),
     "settings": _KindHandler(
-        WrittenSettings,
+        ClusterSettingsSpec,
         lambda client, _name: client.settings(),
         lambda client, _name, new: client.put_settings(new.get("env") or {}, timezone=new.get("timezone") or ""),
         frozenset({"former_timezones", "updated_at", "updated_by"}),

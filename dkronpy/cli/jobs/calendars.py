@@ -5,11 +5,11 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.files import display_name, read_argument
-from dkronpy.cli.base.output import Column, Field, Listing, pluralize
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.files import display_name, read_input_file
+from dkronpy.cli.base.output import Column, Detail, Listing, pluralize
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable
-from dkronpy.cli.base.terminal import show_blackout
+from dkronpy.cli.base.terminal import format_blackout
 from dkronpy.client import NotFound
 from dkronpy.util.plain_text import join_names
 
@@ -30,7 +30,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_calendar,
         "create or change a calendar",
-        more="Options that are not given stay as they are. --day and --holiday replace the whole list; --clear "
+        details="Options that are not given stay as they are. --day and --holiday replace the whole list; --clear "
         "empties it. To set blackouts, use `dkron apply`. For the forms of a day, see docs/jobs.md.",
         examples=[
             "dkron calendar set company --timezone Europe/Berlin --holiday DE-BY --day 12-24",
@@ -53,40 +53,40 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("APPLIES TO", lambda calendar: "all jobs" if calendar["all_jobs"] else "jobs that name it"),
         Column("EXCLUDES", lambda calendar: _describe_exclusions(calendar)),
-        Column("ZONE", "timezone", rank=1),
-        Column("DESCRIPTION", "description", rank=2),
+        Column("ZONE", "timezone", drop_rank=1),
+        Column("DESCRIPTION", "description", drop_rank=2),
     ),
     ("name", "all_jobs", "timezone", "days", "holidays", "blackouts", "description"),
 )
 
 
-def list_calendars(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.calendars(), _LISTING, "No calendars.")
+def list_calendars(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(context.client.calendars(), _LISTING, "No calendars.")
 
 
-def show_calendar(context: Context, arguments: Namespace) -> None:
+def show_calendar(context: CommandContext, arguments: Namespace) -> None:
     calendar = context.client.calendar(arguments.calendar)
     events = calendar["icalendar"].upper().count("BEGIN:VEVENT")
-    context.output.fields(
+    context.output.print_details(
         calendar,
         [
-            Field("Calendar", calendar["name"]),
-            Field("Description", calendar["description"]),
-            Field("Applies to", "all jobs" if calendar["all_jobs"] else "jobs that name it"),
-            Field("Time zone", calendar["timezone"] or "of each job"),
-            Field("Days", "\n".join(calendar["days"])),
-            Field("Holidays", ", ".join(calendar["holidays"])),
-            Field("Holiday dates", _describe_day_range(calendar["holiday_days"])),
-            Field("iCalendar", f"{events} events" if events else ""),
-            Field("Blackouts", "\n".join(show_blackout(blackout) for blackout in calendar["blackouts"])),
+            Detail("Calendar", calendar["name"]),
+            Detail("Description", calendar["description"]),
+            Detail("Applies to", "all jobs" if calendar["all_jobs"] else "jobs that name it"),
+            Detail("Time zone", calendar["timezone"] or "of each job"),
+            Detail("Days", "\n".join(calendar["days"])),
+            Detail("Holidays", ", ".join(calendar["holidays"])),
+            Detail("Holiday dates", _describe_day_range(calendar["holiday_days"])),
+            Detail("iCalendar", f"{events} events" if events else ""),
+            Detail("Blackouts", "\n".join(format_blackout(blackout) for blackout in calendar["blackouts"])),
         ],
     )
 
 
-def set_calendar(context: Context, arguments: Namespace) -> None:
+def set_calendar(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.calendar
     try:
         old: dict[str, Any] = {**context.client.calendar(name)}
@@ -103,33 +103,35 @@ def set_calendar(context: Context, arguments: Namespace) -> None:
     calendar = context.client.put_calendar(name, new)
     response: dict[str, Any] = {**calendar}
     message = f"Calendar {name} excludes {_describe_exclusions(calendar)}."
-    context.output.done(calendar, message + _describe_next_events(response))
+    context.output.print_result(calendar, message + _describe_next_events(response))
     for warning in response.get("warnings", ()):
         context.warn(f"warning: {warning['message']}")
 
 
-def delete_calendar(context: Context, arguments: Namespace) -> None:
-    context.output.done(context.client.delete_calendar(arguments.calendar), f"Deleted calendar {arguments.calendar}.")
+def delete_calendar(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_result(
+        context.client.delete_calendar(arguments.calendar), f"Deleted calendar {arguments.calendar}."
+    )
 
 
 def _read_icalendar(file: str) -> str:
     """Read an iCalendar file. If it is too long for a request, reduce it to the parts that the server stores."""
-    text = read_argument(file)
+    text = read_input_file(file)
     if not text.strip():
-        raise CommandError(f"{display_name(file)} is empty; --clear icalendar removes the events", Exit.USAGE)
+        raise CommandError(f"{display_name(file)} is empty; --clear icalendar removes the events", ExitCode.USAGE)
     if len(text) <= _MAX_ICALENDAR_CHARS:
         return text
     from dkronpy.core.schedule import ScheduleError
     from dkronpy.core.schedule.calendar_events import parse_events
-    from dkronpy.core.schedule.ical_text import shortened
-    from dkronpy.core.schedule.zones import zone
+    from dkronpy.core.schedule.ical_text import strip_nonessential
+    from dkronpy.core.schedule.zones import get_zone
 
     try:
         # Validate here, because the line numbers in the server's errors would refer to the reduced text.
-        parse_events(text, zone("UTC"))
+        parse_events(text, get_zone("UTC"))
     except ScheduleError as error:
-        raise CommandError(f"{file}: {error}", Exit.USAGE) from error
-    return shortened(text)
+        raise CommandError(f"{file}: {error}", ExitCode.USAGE) from error
+    return strip_nonessential(text)
 
 
 def _describe_next_events(response: dict[str, Any]) -> str:

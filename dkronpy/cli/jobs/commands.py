@@ -9,12 +9,12 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Field, Format, Listing, pairs, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, count, when
-from dkronpy.cli.base.terminal import show_relative, show_time
-from dkronpy.cli.jobs.details import job_fields, job_state, parents
-from dkronpy.cli.jobs.schedules import fire_listing
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, parse_count, parse_time
+from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents
+from dkronpy.cli.jobs.schedules import build_fire_listing
 
 if TYPE_CHECKING:
     from dkronpy.client import Explanation, Job, NearbyFire
@@ -57,8 +57,8 @@ def add_commands(commands: Subcommands) -> None:
     )
     listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
     listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
-    add_pairs(listing, "--tag", "only with this tag")
-    add_pairs(listing, "--metadata", "only with this metadata")
+    add_pair_option(listing, "--tag", "only with this tag")
+    add_pair_option(listing, "--metadata", "only with this metadata")
     listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
     listing.add_argument("--reverse", action="store_true", help="reverse the order")
 
@@ -81,7 +81,7 @@ def add_commands(commands: Subcommands) -> None:
         "take",
         take_job,
         "take a job over from the job directory",
-        more="You can then change and delete it. While the directory defines it too, its server reports a conflict.",
+        details="You can then change and delete it. While the directory defines it too, its server reports a conflict.",
     )
     take.add_argument("name", metavar="JOB")
 
@@ -91,12 +91,12 @@ def add_commands(commands: Subcommands) -> None:
     upcoming = add_command(
         group,
         "next",
-        next_fires,
+        list_next_fires,
         "show the next fires of a job, in its time zone",
         examples=["dkron job next backup --count 20"],
     )
     upcoming.add_argument("name", metavar="JOB")
-    upcoming.add_argument("--count", type=count, default=5, metavar="N", help="how many (default: 5)")
+    upcoming.add_argument("--count", type=parse_count, default=5, metavar="N", help="how many (default: 5)")
 
     explain = add_command(
         group,
@@ -111,7 +111,7 @@ def add_commands(commands: Subcommands) -> None:
     explain.add_argument("name", metavar="JOB")
     explain.add_argument(
         "--at",
-        type=when,
+        type=parse_time,
         metavar="TIME",
         help="RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
         "(default: the next fire, and who was told of the newest failure)",
@@ -123,28 +123,28 @@ def _get_last_result_time(job: Job) -> str | None:
     return max(filter(None, ends), key=datetime.fromisoformat, default=None)
 
 
-def job_listing(now: datetime) -> Listing:
+def build_job_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("NAME", "name", whole=True),
-            Column("STATE", job_state, style=state_style),
-            Column("SCHEDULE", lambda job: _format_schedules(job) or parents(job), rank=1, least=12),
-            Column("NEXT", lambda job: show_relative(None if job["disabled"] else job["next"], now), rank=2),
-            Column("LAST", lambda job: show_relative(_get_last_result_time(job), now), rank=3),
-            Column("CHECK", lambda job: job.get("check", ""), rank=4, style=state_style),
-            Column("OK", lambda job: str(job["success_count"]), rank=4, right=True),
+            Column("NAME", "name", keep_whole=True),
+            Column("STATE", describe_job_state, style=state_style),
+            Column("SCHEDULE", lambda job: _format_schedules(job) or describe_parents(job), drop_rank=1, min_width=12),
+            Column("NEXT", lambda job: format_relative(None if job["disabled"] else job["next"], now), drop_rank=2),
+            Column("LAST", lambda job: format_relative(_get_last_result_time(job), now), drop_rank=3),
+            Column("CHECK", lambda job: job.get("check", ""), drop_rank=4, style=state_style),
+            Column("OK", lambda job: str(job["success_count"]), drop_rank=4, align_right=True),
             Column(
                 "FAILED",
                 lambda job: str(job["error_count"] + job.get("missed_count", 0)),
-                rank=4,
-                right=True,
+                drop_rank=4,
+                align_right=True,
                 style=lambda text: "red" if text != "0" else "",
             ),
-            Column("ZONE", "timezone", rank=5),
-            Column("TAGS", lambda job: pairs(job["tags"]), rank=6),
-            Column("EXECUTOR", "executor", rank=7),
-            Column("OWNER", "owner", rank=8),
-            Column("COMMAND", _get_command, rank=9, least=20),
+            Column("ZONE", "timezone", drop_rank=5),
+            Column("TAGS", lambda job: format_pairs(job["tags"]), drop_rank=6),
+            Column("EXECUTOR", "executor", drop_rank=7),
+            Column("OWNER", "owner", drop_rank=8),
+            Column("COMMAND", _get_command, drop_rank=9, min_width=20),
         ),
         (
             *("name", "status", "disabled", "running", "schedule", "timezone", "next"),
@@ -165,7 +165,7 @@ def _get_command(job: Job) -> str:
     return config.get("command") or config.get("url", "")
 
 
-def list_jobs(context: Context, arguments: Namespace) -> None:
+def list_jobs(context: CommandContext, arguments: Namespace) -> None:
     query = {
         **({"q": arguments.search} if arguments.search else {}),
         **{name: value for name in ("status", "disabled", "shadow") if (value := getattr(arguments, name))},
@@ -175,71 +175,75 @@ def list_jobs(context: Context, arguments: Namespace) -> None:
         **({"_order": "DESC"} if arguments.reverse else {}),
     }
     empty = "No jobs match." if query else "No jobs yet. To create some: dkron apply FILE"
-    context.output.rows(context.client.jobs(query), job_listing(context.now), empty)
+    context.output.print_rows(context.client.jobs(query), build_job_listing(context.now), empty)
 
 
-def show_job(context: Context, arguments: Namespace) -> None:
+def show_job(context: CommandContext, arguments: Namespace) -> None:
     job = context.client.job(arguments.name)
-    detailed = context.output.form is Format.PRETTY and "silenced" in job  # servers of version 0.2 have no silences
-    context.output.fields(job, job_fields(job, context.now, context.client.silences(job["name"]) if detailed else ()))
+    detailed = (
+        context.output.format is OutputFormat.PRETTY and "silenced" in job
+    )  # servers of version 0.2 have no silences
+    context.output.print_details(
+        job, describe_job(job, context.now, context.client.silences(job["name"]) if detailed else ())
+    )
 
 
-def delete_jobs(context: Context, arguments: Namespace) -> None:
+def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_each(
         map(context.client.delete_job, arguments.names), lambda job: f"Deleted job {job['name']}."
     )
 
 
-def take_job(context: Context, arguments: Namespace) -> None:
+def take_job(context: CommandContext, arguments: Namespace) -> None:
     """Detach a job from the directory of files on the servers that defines it, so that the API may change it."""
     job = context.client.take_job(arguments.name)
-    context.output.done(job, f"Job {job['name']} no longer follows the job directory.")
+    context.output.print_result(job, f"Job {job['name']} no longer follows the job directory.")
 
 
-def toggle_job(context: Context, arguments: Namespace) -> None:
+def toggle_job(context: CommandContext, arguments: Namespace) -> None:
     job = context.client.toggle_job(arguments.name)
-    context.output.done(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
+    context.output.print_result(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
 
 
-def next_fires(context: Context, arguments: Namespace) -> None:
+def list_next_fires(context: CommandContext, arguments: Namespace) -> None:
     fires = context.client.next_fires(arguments.name, arguments.count)
-    context.output.rows(fires, fire_listing(context.now), f"{arguments.name} has no upcoming fires.")
+    context.output.print_rows(fires, build_fire_listing(context.now), f"{arguments.name} has no upcoming fires.")
 
 
 def _format_nearby_fires(fires: Iterable[NearbyFire]) -> str:
-    return "\n".join(f"{show_time(fire['at'])}  {fire['explanation']}" for fire in fires)
+    return "\n".join(f"{format_time(fire['at'])}  {fire['explanation']}" for fire in fires)
 
 
-def _describe_recipients(explanation: Explanation) -> Iterable[Field]:
+def _describe_recipients(explanation: Explanation) -> Iterable[Detail]:
     if notified := explanation.get("told"):  # servers up to 0.3.0 omit the field
-        yield Field("Who was told", notified["about"])
+        yield Detail("Who was told", notified["about"])
         for recipient in notified["receivers"]:
             label = recipient["channel"] or ("not known" if recipient["state"] == "unknown" else "nobody")
-            yield Field(f"  {label}", recipient["explanation"], "red" if recipient["state"] == "undelivered" else "")
+            yield Detail(f"  {label}", recipient["explanation"], "red" if recipient["state"] == "undelivered" else "")
 
 
-def explain_job(context: Context, arguments: Namespace) -> None:
+def explain_job(context: CommandContext, arguments: Namespace) -> None:
     explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
     definition = explanation["definition"] or {}
     defined_at = explanation["definition_since"]
-    since = f"since {show_time(defined_at)}, by {explanation['definition_by']}" if defined_at else ""
+    since = f"since {format_time(defined_at)}, by {explanation['definition_by']}" if defined_at else ""
     verdict = explanation["verdict"].replace("_", " ")
-    context.output.fields(
+    context.output.print_details(
         explanation,
         [
-            Field("Job", explanation["job"]),
-            Field("At", show_time(explanation["at"])),
-            Field("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
-            Field("Because", explanation["explanation"]),
+            Detail("Job", explanation["job"]),
+            Detail("At", format_time(explanation["at"])),
+            Detail("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
+            Detail("Because", explanation["explanation"]),
             *_describe_recipients(explanation),
-            Field("Before", _format_nearby_fires(explanation.get("before", ()))),  # 0.1.0 omits the field
-            Field("After", _format_nearby_fires(explanation.get("after", ()))),
-            Field("Due", show_time(explanation["fire_time"])),
-            Field("Next after", show_time(explanation["next"])),
-            Field("Definition", since),
-            Field("  Schedule", definition.get("schedule", "")),
-            Field("  Time zone", definition.get("timezone", "")),
-            Field(
+            Detail("Before", _format_nearby_fires(explanation.get("before", ()))),  # 0.1.0 omits the field
+            Detail("After", _format_nearby_fires(explanation.get("after", ()))),
+            Detail("Due", format_time(explanation["fire_time"])),
+            Detail("Next after", format_time(explanation["next"])),
+            Detail("Definition", since),
+            Detail("  Schedule", definition.get("schedule", "")),
+            Detail("  Time zone", definition.get("timezone", "")),
+            Detail(
                 "Executions",
                 "\n".join(f"{execution['id']}  {execution['state']}" for execution in explanation["executions"]),
             ),

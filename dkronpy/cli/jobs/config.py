@@ -8,11 +8,11 @@ from argparse import Namespace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
 if TYPE_CHECKING:
-    from dkronpy.features.dsari.jobs import Content
+    from dkronpy.features.dsari.jobs import JobDirectoryContent
 
 _HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
 
@@ -24,7 +24,7 @@ def add_commands(commands: Subcommands) -> None:
         "check",
         check_config,
         "check a job directory, as a server with --job-dir does",
-        more=f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys.",
+        details=f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys.",
         examples=["dkron config check /etc/dsari --strict"],
     )
     check.add_argument("--strict", action="store_true", help="treat warnings as errors")
@@ -33,7 +33,7 @@ def add_commands(commands: Subcommands) -> None:
         "dump",
         dump_config,
         "show the jobs that a directory defines",
-        more=f"{_HELP_DETAILS}\nThe output can be passed to `dkron job apply`.",
+        details=f"{_HELP_DETAILS}\nThe output can be passed to `dkron job apply`.",
         examples=["dkron config dump /etc/dsari --raw --format json"],
     )
     dump.add_argument("--raw", action="store_true", help="show the merged files instead of the jobs")
@@ -41,34 +41,34 @@ def add_commands(commands: Subcommands) -> None:
         command.add_argument("directory", metavar="DIR", nargs="?", type=Path)
 
 
-def check_config(context: Context, arguments: Namespace) -> None:
+def check_config(context: CommandContext, arguments: Namespace) -> None:
     content = _read_directory(arguments)
     warnings = [str(warning) for warning in content.warnings]
     for warning in warnings:
         context.warn(warning)
     if arguments.strict and warnings:
-        raise CommandError("the warnings above are errors with --strict", Exit.USAGE)
+        raise CommandError("the warnings above are errors with --strict", ExitCode.USAGE)
     files, groups = content.merged.files, content.config.groups
     counts = {"files": len(files), "jobs": len(content.jobs), "concurrency_groups": len(groups)}
     summary = ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in counts.items())
-    context.output.done(counts | {"warnings": warnings}, summary)
+    context.output.print_result(counts | {"warnings": warnings}, summary)
 
 
-def dump_config(context: Context, arguments: Namespace) -> None:
+def dump_config(context: CommandContext, arguments: Namespace) -> None:
     content = _read_directory(arguments)
     jobs = [document.value for document in content.documents]
-    context.output.data(content.merged.values if arguments.raw else jobs)
+    context.output.print_data(content.merged.values if arguments.raw else jobs)
 
 
-def _read_directory(arguments: Namespace) -> Content:
+def _read_directory(arguments: Namespace) -> JobDirectoryContent:
     """Read and check the directory. Raises CommandError with every problem."""
     from dkronpy.features.dsari.config_files import default_directory
-    from dkronpy.features.dsari.jobs import load
-    from dkronpy.features.dsari.values import InvalidConfig
+    from dkronpy.features.dsari.jobs import load_job_directory
+    from dkronpy.features.dsari.values import DsariConfigError
 
     directory: Path = arguments.directory or default_directory()
     try:
-        return load(directory, source=str(directory), now=time.time_ns())
-    except InvalidConfig as error:
+        return load_job_directory(directory, source=str(directory), now=time.time_ns())
+    except DsariConfigError as error:
         problems = tuple(map(str, error.problems))
-        raise CommandError(f"the job directory {directory} is invalid", Exit.USAGE, problems) from error
+        raise CommandError(f"the job directory {directory} is invalid", ExitCode.USAGE, problems) from error

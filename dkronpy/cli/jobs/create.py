@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Subcommands, add_command, add_escalation, add_pairs, add_repeatable
-from dkronpy.cli.base.terminal import show_relative
-from dkronpy.cli.jobs.apply import InvalidJob, check_job, print_changes
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import Subcommands, add_command, add_escalation_options, add_pair_option, add_repeatable
+from dkronpy.cli.base.terminal import format_relative
+from dkronpy.cli.jobs.apply import InvalidJobError, check_job, print_changes
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
 
@@ -60,7 +60,7 @@ def add_commands_to(group: Subcommands) -> None:
         "create",
         create_job,
         "create a job",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=[
             "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
             "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
@@ -73,13 +73,13 @@ def add_commands_to(group: Subcommands) -> None:
     create.add_argument("name", metavar="NAME")
     create.add_argument("--command", metavar="COMMAND", help="what to run")
     create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="what runs it (default: shell)")
-    add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
+    add_pair_option(create, "--option", "an option of the executor", "NAME=VALUE")
     starts = create.add_mutually_exclusive_group()
     starts.add_argument("--schedule", metavar="SCHEDULE", help="when it runs, such as '0 2 * * *' or '@every 5m'")
     add_repeatable(starts, "--after", "JOB", "run it after each success of this job")
     create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
-    add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
-    add_pairs(create, "--env", "an environment variable")
+    add_pair_option(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
+    add_pair_option(create, "--env", "an environment variable")
     create.add_argument("--timeout", metavar="DURATION", help="end a run that takes longer, such as 10m")
     create.add_argument(
         "--fail-if", metavar="CONDITION", help="with the executor sql: fail if its rows are like this, as in 'rows > 0'"
@@ -91,32 +91,32 @@ def add_commands_to(group: Subcommands) -> None:
         "--notify-after", metavar="NUMBER|DURATION", help="only tell after so many failures in a row, or after so long"
     )
     create.add_argument("--level", choices=["normal", "urgent"], help="urgent: also tell while a channel is quiet")
-    add_escalation(create)
+    add_escalation_options(create)
     create.add_argument("--disabled", action="store_true", default=None, help="don't run it by its schedule yet")
     create.add_argument(
         "--shadow", action="store_true", default=None, help="only record when and where it would run, and start nothing"
     )
-    add_pairs(create, "--set", "any other field", "FIELD=VALUE")
+    add_pair_option(create, "--set", "any other field", "FIELD=VALUE")
     create.add_argument("--dry-run", action="store_true", help="only check it, and show the job and its next fires")
 
 
-def create_job(context: Context, arguments: Namespace) -> None:
+def create_job(context: CommandContext, arguments: Namespace) -> None:
     name, executor = arguments.name, _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
     job = _build_definition(
         arguments,
-        files.read("--option", arguments.option, _get_option_types(executor)),
-        files.read("--env", arguments.env, {}),
+        files.resolve("--option", arguments.option, _get_option_types(executor)),
+        files.resolve("--env", arguments.env, {}),
     )
     exists_error = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
     try:
         preview = check_job(context, job, [*files.secrets])
-    except InvalidJob as error:
+    except InvalidJobError as error:
         if files.secrets and any(field == "secrets" for field, _ in error.errors):
             too_old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
             raise CommandError(f"{too_old}: upgrade it, or use `dkron secret set`") from error
         problems = tuple(f"{_find_option(field)}: {message}" for field, message in error.errors)
-        raise CommandError(f"job {name} was not created", Exit.USAGE, problems) from error
+        raise CommandError(f"job {name} was not created", ExitCode.USAGE, problems) from error
     if "problem" in preview:
         raise CommandError(f"job {name} was not created: {preview['problem']}")
     if preview["action"] != "created":
@@ -127,7 +127,7 @@ def create_job(context: Context, arguments: Namespace) -> None:
             context.note(f"dkron: {new.option} would be in the secret {secret}")
         return
     try:
-        with files.stored():
+        with files.store_with_rollback():
             created = context.client.put_job(job, create=True)
     except Conflict as error:
         raise exists_error from error
@@ -137,12 +137,14 @@ def create_job(context: Context, arguments: Namespace) -> None:
     shadow = created.get("shadow")
     hint = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
-    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}")
+    context.output.print_result(
+        created, f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}"
+    )
     for warning in preview.get("warnings", ()):
         context.warn(f"warning: {_find_option(warning['field'])}: {warning['message']}")
 
 
-def _fetch_executor(context: Context, name: str) -> Executor | None:
+def _fetch_executor(context: CommandContext, name: str) -> Executor | None:
     """Return the description of an executor, the plug-in that runs a job; None for `shell`, which every node has."""
     try:
         return None if name == "shell" else context.client.executor(name)
@@ -221,7 +223,7 @@ def _describe_next_run(job: Job, parents: Sequence[str] | None, preview: Applied
     if parents:
         return f"It {runs}{where} after {' and '.join(parents)}."
     if fires := preview.get("fires", {}).get("new"):
-        return f"It {runs}{where} at {fires[0]['local'].replace('T', ' ')}, {show_relative(fires[0]['time'], now)}."
+        return f"It {runs}{where} at {fires[0]['local'].replace('T', ' ')}, {format_relative(fires[0]['time'], now)}."
     if job.get("shadow"):
         return "It has no fires."
     return f"It only runs when you start it,{where}." if where else "It only runs when you start it."

@@ -7,32 +7,32 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.output import Field, pairs, state_style
-from dkronpy.cli.base.terminal import format_moment, show_blackout, show_escalation
-from dkronpy.core.values.units import show_span
+from dkronpy.cli.base.output import Detail, format_pairs, state_style
+from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment
+from dkronpy.core.values.units import format_approximate_duration
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob, Job, Silence
 
 
-def job_state(job: Job) -> str:
+def describe_job_state(job: Job) -> str:
     """Return what a job is doing, or how its newest run ended."""
     waiting = job.get("waiting", 0)
     if running := job["running"] - waiting:
         return f"running ({running})" if running > 1 else "running"
     if job["disabled"]:
         return f"disabled (not in {removed})" if (removed := job.get("removed_from")) else "disabled"
-    return "waiting" if waiting and "failed" not in job["status"] else idle_state(job)
+    return "waiting" if waiting and "failed" not in job["status"] else describe_idle_state(job)
 
 
-def idle_state(job: Job | GraphJob) -> str:
+def describe_idle_state(job: Job | GraphJob) -> str:
     """Return why a job doesn't run, or else how its newest run ended."""
     if job["disabled"]:
         return "disabled"
     return "shadow" if job.get("shadow") else job["status"] or "never ran"
 
 
-def parents(job: Job) -> str:
+def describe_parents(job: Job) -> str:
     """Name on one line the parent jobs, whose runs trigger this job."""
     depends_on = job.get("depends_on")
     if not depends_on:
@@ -43,110 +43,117 @@ def parents(job: Job) -> str:
     return f"after {(' and ' if depends_on['require'] == 'all' else ' or ').join(parts)}"
 
 
-def job_fields(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Field]:
+def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Detail]:
     """Return the lines of `dkron job show`. Most defaults are left out. `silences` are the silences that name the
     job."""
     with_age = partial(format_moment, now=now)
-    state, check = job_state(job), job.get("check", "")
+    state, check = describe_job_state(job), job.get("check", "")
     removed, outage = job.get("removed_from"), job.get("outage")
     problem = outage and ("blocked by a job above it" if outage.get("blocked") else outage["problem"])
     missed = f", {job['missed_count']} missed" if job.get("missed_count") else ""
     return [
-        Field("Name", job["name"]),
-        Field("Display name", job["displayname"]),
-        Field("State", state, state_style(state)),
-        Field("Broken", f"{problem}, since {with_age(outage['since'])}" if outage else "", "red"),
-        Field("Flaps", "yes: it keeps failing and working again" if job.get("flapping") else "", "yellow"),
-        Field("Waits for", f"{', '.join(broken)} to work again" if (broken := job.get("blocked_by")) else "", "red"),
+        Detail("Name", job["name"]),
+        Detail("Display name", job["displayname"]),
+        Detail("State", state, state_style(state)),
+        Detail("Broken", f"{problem}, since {with_age(outage['since'])}" if outage else "", "red"),
+        Detail("Flaps", "yes: it keeps failing and working again" if job.get("flapping") else "", "yellow"),
+        Detail("Waits for", f"{', '.join(broken)} to work again" if (broken := job.get("blocked_by")) else "", "red"),
         *_describe_job_silences(job, silences, now),
-        Field("Shadow", "yes: its fires are recorded, but nothing starts" if job.get("shadow") else ""),
-        Field("Removed from", f"{removed}, {with_age(job['updated_at'])}" if removed else ""),
-        Field("Defined by", "" if removed else job.get("source", "")),
-        Field("Check", check, state_style(check)),
+        Detail("Shadow", "yes: its fires are recorded, but nothing starts" if job.get("shadow") else ""),
+        Detail("Removed from", f"{removed}, {with_age(job['updated_at'])}" if removed else ""),
+        Detail("Defined by", "" if removed else job.get("source", "")),
+        Detail("Check", check, state_style(check)),
         *_describe_schedule(job),
-        Field("Next", "" if job["disabled"] else with_age(job["next"])),
-        Field("Last success", with_age(job["last_success"])),
-        Field("Last failure", with_age(job["last_error"])),
-        Field("Last missed", with_age(job.get("last_missed"))),
-        Field("Executions", f"{job['success_count']} succeeded, {job['error_count']} failed{missed}"),
-        Field("Usually takes", "" if (usual := job.get("usual_seconds")) is None else show_span(usual)),
-        Field("Owner", " ".join(filter(None, (job["owner"], f"<{job['owner_email']}>" if job["owner_email"] else "")))),
+        Detail("Next", "" if job["disabled"] else with_age(job["next"])),
+        Detail("Last success", with_age(job["last_success"])),
+        Detail("Last failure", with_age(job["last_error"])),
+        Detail("Last missed", with_age(job.get("last_missed"))),
+        Detail("Executions", f"{job['success_count']} succeeded, {job['error_count']} failed{missed}"),
+        Detail(
+            "Usually takes", "" if (usual := job.get("usual_seconds")) is None else format_approximate_duration(usual)
+        ),
+        Detail(
+            "Owner", " ".join(filter(None, (job["owner"], f"<{job['owner_email']}>" if job["owner_email"] else "")))
+        ),
         *_describe_notifications(job.get("notify") or {}),
-        Field("Tags", pairs(job["tags"])),
-        Field("Metadata", pairs(job["metadata"])),
-        Field("Executor", job["executor"]),
-        *(Field(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
-        *(Field(f"Processor {name}", pairs(config) or "on") for name, config in (job["processors"] or {}).items()),
-        *(Field(f"Parameter {each['name']}", _describe_parameter(each)) for each in job.get("parameters", ())),
+        Detail("Tags", format_pairs(job["tags"])),
+        Detail("Metadata", format_pairs(job["metadata"])),
+        Detail("Executor", job["executor"]),
+        *(Detail(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
+        *(
+            Detail(f"Processor {name}", format_pairs(config) or "on")
+            for name, config in (job["processors"] or {}).items()
+        ),
+        *(Detail(f"Parameter {each['name']}", _describe_parameter(each)) for each in job.get("parameters", ())),
         *_describe_run_policies(job),
-        Field("Dependents", ", ".join(job["dependent_jobs"] or ())),
-        Field("Ephemeral", "yes: deleted after its first success" if job["ephemeral"] else ""),
-        Field("Starts at", with_age(job["starts_at"])),
-        Field("Expires at", with_age(job["expires_at"])),
-        Field("Created", with_age(job["created_at"])),
-        Field("Changed", with_age(job["updated_at"]) if job["updated_at"] != job["created_at"] else ""),
-        Field("Notes", job.get("notes", "").strip()),
+        Detail("Dependents", ", ".join(job["dependent_jobs"] or ())),
+        Detail("Ephemeral", "yes: deleted after its first success" if job["ephemeral"] else ""),
+        Detail("Starts at", with_age(job["starts_at"])),
+        Detail("Expires at", with_age(job["expires_at"])),
+        Detail("Created", with_age(job["created_at"])),
+        Detail("Changed", with_age(job["updated_at"]) if job["updated_at"] != job["created_at"] else ""),
+        Detail("Notes", job.get("notes", "").strip()),
     ]
 
 
-def _describe_job_silences(job: Job, silences: Sequence[Silence], now: datetime) -> Iterator[Field]:
+def _describe_job_silences(job: Job, silences: Sequence[Silence], now: datetime) -> Iterator[Detail]:
     """Yield the silences, which hold back the job's notifications, and who has acknowledged its failure."""
-    from dkronpy.cli.alerts.silences import silence_fields  # imported late, to keep `dkron job list` fast
+    from dkronpy.cli.alerts.silences import describe_silences  # imported late, to keep `dkron job list` fast
 
-    yield from silence_fields(silences, now)
+    yield from describe_silences(silences, now)
     # The silence of a node or of all channels can cover the job without naming it.
     if not any(silence["active"] for silence in silences):
-        yield Field("Taken", f"by {user}" if (user := job.get("taken_by")) else "", "yellow")
-        yield Field("Silenced", "yes: see dkron silence list" if job.get("silenced") else "", "yellow")
+        yield Detail("Taken", f"by {user}" if (user := job.get("taken_by")) else "", "yellow")
+        yield Detail("Silenced", "yes: see dkron silence list" if job.get("silenced") else "", "yellow")
 
 
-def _describe_schedule(job: Job) -> Iterator[Field]:
+def _describe_schedule(job: Job) -> Iterator[Detail]:
     extra_schedules = [
-        "  ".join(filter(None, (entry["schedule"], entry.get("timezone", ""), pairs(entry.get("env")))))
+        "  ".join(filter(None, (entry["schedule"], entry.get("timezone", ""), format_pairs(entry.get("env")))))
         for entry in job.get("schedules", ())
     ]
-    yield Field("Schedule", "\n".join(filter(None, (job["schedule"], *extra_schedules))))
-    yield Field("Time zone", job["timezone"])
-    yield Field("Spread", f"by up to {spread}" if (spread := job.get("spread", "0s")) != "0s" else "")
+    yield Detail("Schedule", "\n".join(filter(None, (job["schedule"], *extra_schedules))))
+    yield Detail("Time zone", job["timezone"])
+    yield Detail("Spread", f"by up to {spread}" if (spread := job.get("spread", "0s")) != "0s" else "")
     if job.get("hash", "independent") != "independent":
         # `H` in a schedule stands for a value that is derived from a hash of the job's name.
-        yield Field("H is hashed", f"as {job['hash']} does")
-    yield Field("Hashed name", job.get("hash_id", ""))
-    yield Field("Calendars", ", ".join(job.get("calendars", ())))
-    yield Field("Blackouts", "\n".join(map(show_blackout, job.get("blackouts", ()))))
+        yield Detail("H is hashed", f"as {job['hash']} does")
+    yield Detail("Hashed name", job.get("hash_id", ""))
+    yield Detail("Calendars", ", ".join(job.get("calendars", ())))
+    yield Detail("Blackouts", "\n".join(map(format_blackout, job.get("blackouts", ()))))
     depends_on = job.get("depends_on") or {}
     window = f" within {depends_on['window']}" if depends_on.get("window") and depends_on["require"] == "all" else ""
-    yield Field("Runs after", parents(job).removeprefix("after ") + window)
+    yield Detail("Runs after", describe_parents(job).removeprefix("after ") + window)
 
 
-def _describe_run_policies(job: Job) -> Iterator[Field]:
+def _describe_run_policies(job: Job) -> Iterator[Detail]:
     """Yield the job's settings for concurrency, queueing, retries, deadlines and retention."""
     retry, catchup = job["retry"], job["catchup"]
     wait = f"after {retry['initial']} × {retry['factor']:g} up to {retry['maximum']}"
     overlap = job["concurrency"] or "allow"
-    yield Field("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(overlap, overlap))
-    yield Field("Groups", ", ".join(job.get("concurrency_groups", ())))
-    yield Field("Priority", str(job.get("priority") or ""))
-    yield Field("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")
-    yield Field("Waits for node", target if (target := job.get("wait_for_target", "0s")) != "0s" else "")
-    yield Field("Catch-up", f"{catchup['policy']} within {catchup['window']}")
-    yield Field("Retries", f"{job['retries']}, {wait}, on {retry['on']} node" if job["retries"] else "")
-    yield Field("Late after", job.get("grace", ""))
-    yield Field("Too long after", expected if (expected := job.get("expected", "0s")) != "0s" else "")
-    yield Field("Keeps", pairs({name: value for name, value in (job.get("retention") or {}).items() if value}))
+    yield Detail("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(overlap, overlap))
+    yield Detail("Groups", ", ".join(job.get("concurrency_groups", ())))
+    yield Detail("Priority", str(job.get("priority") or ""))
+    yield Detail("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")
+    yield Detail("Waits for node", target if (target := job.get("wait_for_target", "0s")) != "0s" else "")
+    yield Detail("Catch-up", f"{catchup['policy']} within {catchup['window']}")
+    yield Detail("Retries", f"{job['retries']}, {wait}, on {retry['on']} node" if job["retries"] else "")
+    yield Detail("Late after", job.get("grace", ""))
+    yield Detail("Too long after", expected if (expected := job.get("expected", "0s")) != "0s" else "")
+    yield Detail("Keeps", format_pairs({name: value for name, value in (job.get("retention") or {}).items() if value}))
 
 
-def _describe_notifications(notify: dict[str, Any]) -> Iterator[Field]:
+def _describe_notifications(notify: dict[str, Any]) -> Iterator[Detail]:
     """Yield which channels are notified about the job, of which events, and when."""
     if not notify:
         return
     channels = "matching or default channels" if notify["to"] is None else ", ".join(notify["to"]) or "nobody"
     reminder = f", again after {notify['every']}" if notify["every"] != "0s" else ""
-    yield Field("Notifies", f"{channels}: {', '.join(notify['on'])}{reminder}")
+    yield Detail("Notifies", f"{channels}: {', '.join(notify['on'])}{reminder}")
     if (after := notify.get("after", "")) not in ("", "1"):
-        yield Field("Tells after", f"{after} failures in a row" if after.isdecimal() else f"it is broken for {after}")
-    yield Field("Level", "urgent: quiet times and limits don't apply" if notify.get("level") == "urgent" else "")
-    yield Field("Escalates", show_escalation(notify.get("escalate")))
+        yield Detail("Tells after", f"{after} failures in a row" if after.isdecimal() else f"it is broken for {after}")
+    yield Detail("Level", "urgent: quiet times and limits don't apply" if notify.get("level") == "urgent" else "")
+    yield Detail("Escalates", format_escalation(notify.get("escalate")))
 
 
 def _describe_parameter(parameter: dict[str, Any]) -> str:

@@ -7,9 +7,9 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.jobs.apply import InvalidJob, check_job, difference, print_changes
+from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
 from dkronpy.client import Conflict, Job
 
 if TYPE_CHECKING:
@@ -33,14 +33,14 @@ def add_commands_to(group: Subcommands) -> None:
         "edit",
         edit_job,
         "change a job in an editor",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron job edit backup", "EDITOR='code --wait' dkron job edit backup"],
     )
     edit.add_argument("name", metavar="JOB")
 
 
-def edit_job(context: Context, arguments: Namespace) -> None:
-    from dkronpy.cli.base.draft import EditedFile
+def edit_job(context: CommandContext, arguments: Namespace) -> None:
+    from dkronpy.cli.base.editor import EditedFile
     from dkronpy.cli.base.yaml_output import to_yaml
 
     job, etag = context.client.read_job(arguments.name)
@@ -49,11 +49,11 @@ def edit_job(context: Context, arguments: Namespace) -> None:
         fix = f"Change it there, or take it over: dkron job take {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
     remarks = (*_EDITOR_INSTRUCTIONS, _SHADOW_REMARK) if job.get("shadow") else _EDITOR_INSTRUCTIONS
-    with EditedFile(context, name, to_yaml(written_fields(job))) as draft:
+    with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
             try:
                 change = _save_job(context, name, draft.text, etag)
-            except InvalidJob as error:
+            except InvalidJobError as error:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
             except Conflict:
                 before = job
@@ -62,17 +62,17 @@ def edit_job(context: Context, arguments: Namespace) -> None:
             else:
                 print_changes(context, [change], detailed=True)
                 return
-        if draft.unsaved:
+        if draft.has_changes:
             raise CommandError(f"job {name} was not changed")
-    context.output.done(job, f"Job {name} is unchanged.")
+    context.output.print_result(job, f"Job {name} is unchanged.")
 
 
-def written_fields(job: Job) -> dict[str, Any]:
+def get_editable_fields(job: Job) -> dict[str, Any]:
     """Return the fields that a user has set, without counters, timestamps and defaults. Fields that only a newer server
     knows are kept. Environment variables, which the API returns as a JSON text, become an object."""
     from dkronpy.core.model.job import Job as Definition
 
-    defaults = Definition(name="").document()
+    defaults = Definition(name="").to_document()
     editable = {field: value for field, value in job.items() if field in defaults or field not in Job.__annotations__}
     config = job["executor_config"]
     if job["executor"] == "shell" and (env := config.get("env", "")).startswith("{"):
@@ -80,33 +80,33 @@ def written_fields(job: Job) -> dict[str, Any]:
     return {field: value for field, value in editable.items() if value is not None and value != defaults.get(field)}
 
 
-def _save_job(context: Context, name: str, text: str, etag: str) -> Applied:
+def _save_job(context: CommandContext, name: str, text: str, etag: str) -> Applied:
     """Save the edited YAML text, and return what has changed. Raises InvalidJobError, or Conflict if the stored job no
     longer matches `etag`."""
-    from dkronpy.util.files.documents import parse_one, with_texts
+    from dkronpy.util.files.documents import floats_to_text, parse_single_document
 
     try:
-        job = parse_one(text)
+        job = parse_single_document(text)
     except ValueError as error:
-        raise InvalidJob([("", str(error))]) from error
+        raise InvalidJobError([("", str(error))]) from error
     if not isinstance(job, dict):
-        raise InvalidJob([("", "must be the fields of the job, each with a name and a value")])
+        raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
     if job.get("name") != name:
-        raise InvalidJob([("name", f"must be {name}: jobs can't be renamed")])
-    change = check_job(context, with_texts(job))
+        raise InvalidJobError([("name", f"must be {name}: jobs can't be renamed")])
+    change = check_job(context, floats_to_text(job))
     if "problem" in change:
-        raise InvalidJob([("", change["problem"])])
+        raise InvalidJobError([("", change["problem"])])
     if change["action"] != "unchanged":
-        context.client.put_job(with_texts(job), etag=etag)
+        context.client.put_job(floats_to_text(job), etag=etag)
     return change
 
 
 def _describe_conflict(before: Job, current: Job) -> Iterator[str]:
     """Yield what someone else has changed in the meantime, and what to do."""
-    from dkronpy.core.values.document import differences
+    from dkronpy.core.values.document import diff_documents
 
     yield "Someone else has changed the job in the meantime:"
-    changes = differences(written_fields(before), written_fields(current), {})
-    yield from (line for line, _ in difference({"changes": changes}))
+    changes = diff_documents(get_editable_fields(before), get_editable_fields(current), {})
+    yield from (line for line, _ in format_diff({"changes": changes}))
     yield "Your text below is not written yet, and does not have these changes. Add those that you want to keep,"
     yield "delete these lines, and save."

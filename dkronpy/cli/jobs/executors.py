@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Field, Listing
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Detail, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.util.plain_text import join_names
 
@@ -25,31 +25,31 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("NODES", lambda executor: join_names(executor["nodes"], 5) or "none"),
-        Column("PACKAGE", "package", rank=1),
-        Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], rank=2, least=20),
+        Column("PACKAGE", "package", drop_rank=1),
+        Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], drop_rank=2, min_width=20),
     ),
     ("name", "nodes", "package", "description"),
 )
 
 
-def list_executors(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.executors(), _LISTING, "No executors.")
+def list_executors(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(context.client.executors(), _LISTING, "No executors.")
 
 
-def show_executor(context: Context, arguments: Namespace) -> None:
+def show_executor(context: CommandContext, arguments: Namespace) -> None:
     executor = context.client.executor(arguments.executor)
-    context.output.fields(
+    context.output.print_details(
         executor,
         [
-            Field("Executor", executor["name"]),
-            Field("Description", executor["description"]),
-            Field("Package", executor["package"]),
-            Field("Nodes", ", ".join(executor["nodes"]) or "none"),
-            Field("Options", "" if executor["options"] else "none"),
-            *(Field(f"  {option['name']}", _describe_option(option)) for option in executor["options"]),
-            Field("Create a job", _build_example_command(executor)),
+            Detail("Executor", executor["name"]),
+            Detail("Description", executor["description"]),
+            Detail("Package", executor["package"]),
+            Detail("Nodes", ", ".join(executor["nodes"]) or "none"),
+            Detail("Options", "" if executor["options"] else "none"),
+            *(Detail(f"  {option['name']}", _describe_option(option)) for option in executor["options"]),
+            Detail("Create a job", _build_example_command(executor)),
         ],
     )
 

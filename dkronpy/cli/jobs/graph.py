@@ -6,10 +6,10 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Format, Listing, plain, state_style
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.jobs.details import idle_state
+from dkronpy.cli.jobs.details import describe_idle_state
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob
@@ -23,27 +23,27 @@ def add_commands_to(group: Subcommands) -> None:
         "graph",
         show_graph,
         "show which jobs depend on which, and what they still wait for",
-        more="With JOB, shows only that job, its direct and indirect parents, and its dependents.",
+        details="With JOB, shows only that job, its direct and indirect parents, and its dependents.",
         examples=["dkron job graph", "dkron job graph report"],
     )
     command.add_argument("name", metavar="JOB", nargs="?")
 
 
-def show_graph(context: Context, arguments: Namespace) -> None:
+def show_graph(context: CommandContext, arguments: Namespace) -> None:
     jobs = {job["name"]: job for job in context.client.graph(arguments.name)}
     output = context.output
-    if output.form.structured:
-        output.data(list(jobs.values()))
-    elif output.form is Format.TABULAR:
-        output.rows(_list_edges(jobs), _EDGE_LISTING, "")
+    if output.format.is_structured:
+        output.print_data(list(jobs.values()))
+    elif output.format is OutputFormat.TABULAR:
+        output.print_rows(_list_edges(jobs), _EDGE_LISTING, "")
     elif not jobs:
-        output.line("No job depends on another.")
+        output.print_line("No job depends on another.")
     else:
         shown = set[str]()
         for job in jobs.values():
             if not any(parent["job"] in jobs for parent in job["parents"]):
                 for text, style in _render_tree(job, jobs, shown, "", ""):
-                    output.line(text, style)
+                    output.print_line(text, style)
 
 
 def _list_edges(jobs: Mapping[str, GraphJob]) -> Iterator[dict[str, object]]:
@@ -60,10 +60,10 @@ def _render_tree(
 ) -> Iterator[tuple[str, str]]:
     """Yield (line, style) pairs for a job and its dependents. A job that is already in `shown` is not expanded
     again."""
-    state = "running" if job["running"] else idle_state(job)
+    state = "running" if job["running"] else describe_idle_state(job)
     is_repeat = job["name"] in shown
     details = "see above" if is_repeat else "; ".join(filter(None, (state, _describe_conditions(job))))
-    yield plain(f"{prefix}{job['name']}  ({details})"), "" if is_repeat else state_style(state)
+    yield sanitize(f"{prefix}{job['name']}  ({details})"), "" if is_repeat else state_style(state)
     if is_repeat:
         return
     shown.add(job["name"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
@@ -22,7 +22,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         define_group,
         "create or change a concurrency group",
-        more="Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run.",
+        details="Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run.",
         examples=["dkron group set database --max 3"],
     )
     define.add_argument(
@@ -38,7 +38,7 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("MAX", lambda group: str(group["max"])),
         Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
         Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
@@ -48,22 +48,22 @@ _LISTING = Listing(
 )
 
 
-def list_groups(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.groups(), _LISTING, "No concurrency groups.")
+def list_groups(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(context.client.groups(), _LISTING, "No concurrency groups.")
 
 
-def show_group(context: Context, arguments: Namespace) -> None:
-    context.output.rows([context.client.group(arguments.group)], _LISTING, "")
+def show_group(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_rows([context.client.group(arguments.group)], _LISTING, "")
 
 
-def define_group(context: Context, arguments: Namespace) -> None:
+def define_group(context: CommandContext, arguments: Namespace) -> None:
     group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
-    context.output.done(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
+    context.output.print_result(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
 
 
-def undefine_group(context: Context, arguments: Namespace) -> None:
+def undefine_group(context: CommandContext, arguments: Namespace) -> None:
     group = context.client.undefine_group(arguments.group, take=arguments.take)
-    context.output.done(group, f"Deleted group {arguments.group}.")
+    context.output.print_result(group, f"Deleted group {arguments.group}.")
 
 
 def _format_jobs(uses: list[GroupUse], count: int) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 
@@ -12,9 +12,9 @@ def add_commands_to(group: Subcommands) -> None:
     command = add_command(
         group,
         "ping",
-        ping_url,
+        print_ping_url,
         "print the URL at which a job that runs elsewhere reports its runs",
-        more="A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. "
+        details="A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. "
         "It needs no token, so keep the URL secret.",
         examples=["dkron job ping backup", 'curl -fsS -m 10 --retry 5 "$(dkron job ping backup)"'],
     )
@@ -22,7 +22,7 @@ def add_commands_to(group: Subcommands) -> None:
     command.add_argument("--renew", action="store_true", help="make a new URL; the old one no longer works")
 
 
-def ping_url(context: Context, arguments: Namespace) -> None:
+def print_ping_url(context: CommandContext, arguments: Namespace) -> None:
     ping = context.client.ping_url(arguments.name, renew=arguments.renew)
     url = ping["url"] or context.client.url + ping["path"]
-    context.output.done({**ping, "url": url}, url)
+    context.output.print_result({**ping, "url": url}, url)

@@ -7,10 +7,10 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count
-from dkronpy.cli.base.terminal import show_relative
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count
+from dkronpy.cli.base.terminal import format_relative
 
 if TYPE_CHECKING:
     from dkronpy.client import Fire
@@ -24,13 +24,13 @@ _DAYLIGHT_SAVING_NOTES: Final = {
 }
 
 
-def fire_listing(now: datetime) -> Listing:
+def build_fire_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("LOCAL TIME", "local", whole=True),
-            Column("WHEN", lambda fire: show_relative(fire["time"], now), rank=2),
-            Column("UTC", "time", rank=3),
-            Column("DAYLIGHT SAVING", _describe_daylight_saving, rank=1, style="yellow"),
+            Column("LOCAL TIME", "local", keep_whole=True),
+            Column("WHEN", lambda fire: format_relative(fire["time"], now), drop_rank=2),
+            Column("UTC", "time", drop_rank=3),
+            Column("DAYLIGHT SAVING", _describe_daylight_saving, drop_rank=1, style="yellow"),
         ),
         ("time", "local", "dst"),
     )
@@ -55,7 +55,7 @@ def add_commands(commands: Subcommands) -> None:
         "preview",
         preview_schedule,
         "show when a schedule fires",
-        more="With several schedules, shows the fires of all of them, as one job would have them.",
+        details="With several schedules, shows the fires of all of them, as one job would have them.",
         examples=[
             "dkron schedule preview '30 2 * * MON-FRI' --timezone Europe/Berlin",
             "dkron schedule preview 'H H * * *' --name backup --spread 10m",
@@ -69,17 +69,17 @@ def add_commands(commands: Subcommands) -> None:
     preview.add_argument(
         "--spread", metavar="DURATION", default="0s", help="delay the fires by up to this much, derived from the name"
     )
-    preview.add_argument("--count", type=count, default=5, metavar="N", help="how many (default: 5)")
+    preview.add_argument("--count", type=parse_count, default=5, metavar="N", help="how many (default: 5)")
 
 
-def preview_schedule(context: Context, arguments: Namespace) -> None:
+def preview_schedule(context: CommandContext, arguments: Namespace) -> None:
     texts: list[str] = arguments.schedules
     # The shell splits an unquoted crontab schedule into several arguments.
     if len(texts) > 1 and re.fullmatch(r"[\d*/,-]+", texts[0]):
-        raise CommandError("put the schedule in quotes: '30 2 * * *'", Exit.USAGE)
+        raise CommandError("put the schedule in quotes: '30 2 * * *'", ExitCode.USAGE)
     definition = {
         **({"schedule": texts[0]} if len(texts) == 1 else {"schedules": [{"schedule": text} for text in texts]}),
         **{field: getattr(arguments, field) for field in ("timezone", "name", "hash", "spread")},
     }
     fires = context.client.preview(definition, count=arguments.count)
-    context.output.rows(fires, fire_listing(context.now), "The schedule never fires.")
+    context.output.print_rows(fires, build_fire_listing(context.now), "The schedule never fires.")

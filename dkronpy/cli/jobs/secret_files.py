@@ -8,12 +8,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.files import display_name, read_argument
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.files import display_name, read_input_file
 from dkronpy.client import ClientError, Conflict, Refused
 
 if TYPE_CHECKING:
-    from dkronpy.core.model.names import Names
+    from dkronpy.core.model.names import UniqueNameGenerator
 
 _PATH_PREFIXES: Final = ("/", "./", "../", "~/")
 
@@ -28,13 +28,13 @@ class NewSecret(NamedTuple):
 class SecretFiles:
     """The secrets that a new job needs. They get names that are not in use, so none replaces another."""
 
-    def __init__(self, context: Context, job: str) -> None:
+    def __init__(self, context: CommandContext, job: str) -> None:
         self._context = context
         self._job = job
-        self._names: Names | None = None
+        self._names: UniqueNameGenerator | None = None
         self.secrets: dict[str, NewSecret] = {}
 
-    def read(self, flag: str, pairs: Iterable[tuple[str, str]], types: Mapping[str, str]) -> dict[str, str]:
+    def resolve(self, flag: str, pairs: Iterable[tuple[str, str]], types: Mapping[str, str]) -> dict[str, str]:
         """Return the pairs of the option `flag`, with each @FILE replaced by a reference to a new secret. `types` gives
         the type of each executor option. Raises CommandError."""
         return {
@@ -44,8 +44,8 @@ class SecretFiles:
 
     def _resolve_value(self, flag: str, name: str, text: str, type: str) -> str:
         """Resolve a value that begins with @. Only secrets, keys and URLs are read from files."""
-        from dkronpy.core.model.names import Names
-        from dkronpy.core.values.environment import placeholder
+        from dkronpy.core.model.names import UniqueNameGenerator
+        from dkronpy.core.values.environment import secret_placeholder
         from dkronpy.core.values.passwords import is_secret_name
 
         option, file = f"{flag} {name}", text[1:]
@@ -56,16 +56,18 @@ class SecretFiles:
         if not (must_be_file or file == "-" or file.startswith(_PATH_PREFIXES) or os.path.exists(file)):
             self._context.note(f"dkron: warning: {option}: begins with @ but names no file, so it is used as it is")
             return text
-        value = read_argument(str(Path.home() / file[2:]) if file.startswith("~/") else file)
+        value = read_input_file(str(Path.home() / file[2:]) if file.startswith("~/") else file)
         if not value.strip():
-            raise CommandError(f"{option}: {display_name(file)} is empty", Exit.USAGE)
-        self._names = self._names or Names(f"{self._job}-", (each["name"] for each in self._context.client.secrets()))
-        secret = self._names.new(name)
+            raise CommandError(f"{option}: {display_name(file)} is empty", ExitCode.USAGE)
+        self._names = self._names or UniqueNameGenerator(
+            f"{self._job}-", (each["name"] for each in self._context.client.secrets())
+        )
+        secret = self._names.generate(name)
         self.secrets[secret] = NewSecret(option, value.removesuffix("\n").removesuffix("\r"))
-        return placeholder(secret)
+        return secret_placeholder(secret)
 
     @contextmanager
-    def stored(self) -> Generator[None]:
+    def store_with_rollback(self) -> Generator[None]:
         """Store the secrets. If that or the block fails, delete them again."""
         created: list[str] = []
         try:
@@ -91,6 +93,6 @@ class SecretFiles:
             if error.status != 400:
                 raise
             problems = tuple(f"{secret.option}: {each.message}" for each in error.errors)
-            raise CommandError(f"job {self._job} was not created", Exit.USAGE, problems) from error
+            raise CommandError(f"job {self._job} was not created", ExitCode.USAGE, problems) from error
         for warning in stored.get("warnings", ()):
             self._context.note(f"dkron: warning: {secret.option}: {warning['message']}")

@@ -6,11 +6,11 @@ import sys
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.files import read_argument
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.files import read_input_file
 from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
-from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.base.terminal import format_time
 
 if TYPE_CHECKING:
     pass
@@ -31,7 +31,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_secret,
         "create a secret, or change its value",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron secret set db-password", "dkron secret set deploy-key --description 'for git' < id_ed25519"],
     )
     change.add_argument("--description", metavar="TEXT")
@@ -42,26 +42,28 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", "name", whole=True),
+        Column("NAME", "name", keep_whole=True),
         Column("USED BY", "jobs"),
-        Column("CHANGED", lambda secret: show_time(secret["updated_at"]), rank=1),
-        Column("BY", "updated_by", rank=2),
-        Column("DESCRIPTION", "description", rank=3),
+        Column("CHANGED", lambda secret: format_time(secret["updated_at"]), drop_rank=1),
+        Column("BY", "updated_by", drop_rank=2),
+        Column("DESCRIPTION", "description", drop_rank=3),
     ),
     ("name", "jobs", "updated_at", "updated_by", "description"),
 )
 
 
-def list_secrets(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.secrets(), _LISTING, "No secrets. Create one: dkron secret set db-password")
+def list_secrets(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(
+        context.client.secrets(), _LISTING, "No secrets. Create one: dkron secret set db-password"
+    )
 
 
-def set_secret(context: Context, arguments: Namespace) -> None:
+def set_secret(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.secret
     secret = context.client.put_secret(name, _read_value(name), description=arguments.description)
     for warning in secret.get("warnings", ()):
         context.note(f"dkron: the value {warning['message']}")
-    context.output.done(secret, f"Saved secret {name}. Jobs use it as env: {{PASSWORD: {{secret: {name}}}}}")
+    context.output.print_result(secret, f"Saved secret {name}. Jobs use it as env: {{PASSWORD: {{secret: {name}}}}}")
 
 
 def _read_value(name: str) -> str:
@@ -71,11 +73,11 @@ def _read_value(name: str) -> str:
 
         value = getpass(f"{name}: ")
     else:
-        value = read_argument("-").removesuffix("\n")
+        value = read_input_file("-").removesuffix("\n")
     if not value:
-        raise CommandError("the value is empty: type it, or write it to standard input", Exit.USAGE)
+        raise CommandError("the value is empty: type it, or write it to standard input", ExitCode.USAGE)
     return value
 
 
-def delete_secret(context: Context, arguments: Namespace) -> None:
-    context.output.done(context.client.delete_secret(arguments.secret), f"Deleted secret {arguments.secret}.")
+def delete_secret(context: CommandContext, arguments: Namespace) -> None:
+    context.output.print_result(context.client.delete_secret(arguments.secret), f"Deleted secret {arguments.secret}.")

@@ -6,7 +6,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 if TYPE_CHECKING:
@@ -26,17 +26,17 @@ def add_commands_to(group: Subcommands) -> None:
         "shadow",
         set_shadows,
         "make jobs shadows, which start nothing, or let them run",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron job shadow backup", "dkron job shadow backup --off"],
     )
     command.add_argument("names", metavar="JOB", nargs="+")
     command.add_argument("--off", action="store_true", help="let them run from their next fire on")
 
 
-def set_shadows(context: Context, arguments: Namespace) -> None:
+def set_shadows(context: CommandContext, arguments: Namespace) -> None:
     client, shadow = context.client, not arguments.off
     if shadow:
-        require_shadows(context)
+        require_shadow_support(context)
     state = "a shadow: nothing starts" if shadow else "no shadow: it runs here"
     results = (client.set_shadow(name, shadow) for name in arguments.names)
     changed = context.output.print_each(results, lambda job: f"Job {job['name']} is {state}.")
@@ -46,7 +46,7 @@ def set_shadows(context: Context, arguments: Namespace) -> None:
         context.note(f"dkron: warning: {', '.join(migrating)}: the job {risk} in its old scheduler, which was not told")
 
 
-def require_shadows(context: Context) -> None:
+def require_shadow_support(context: CommandContext) -> None:
     """Raise CommandError unless all servers support shadows. A server of an earlier release would run such a job."""
     if context.client.index()["agent"].get("shadows") != "true":
         raise CommandError(

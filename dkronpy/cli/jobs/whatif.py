@@ -6,13 +6,13 @@ import argparse
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable, when
-from dkronpy.cli.jobs.apply import placed_problem, read_files, sort_documents
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable, parse_time
+from dkronpy.cli.jobs.apply import locate_problem, read_files, split_documents
 from dkronpy.client import NotFound, Refused
 
 if TYPE_CHECKING:
-    from dkronpy.util.files.documents import Document
+    from dkronpy.util.files.documents import FileDocument
 
 _HELP_DETAILS = """\
 Compares the runs as they are with those after all the changes that you name.
@@ -39,7 +39,7 @@ def add_commands(commands: Subcommands) -> None:
         "whatif",
         what_if,
         "show which runs a change would add, remove or move",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=[
             "dkron whatif jobs/ --markdown",
             "dkron whatif --job backup --schedule '0 3 * * *'",
@@ -58,26 +58,28 @@ def add_commands(commands: Subcommands) -> None:
     changes.add_argument("--schedule", help="another schedule for --job")
     changes.add_argument("--timezone", metavar="ZONE", help="another zone for --job, or else for all jobs without one")
     period = command.add_argument_group("period (default: the next 31 days)")
-    period.add_argument("--from", dest="start", metavar="TIME", type=when, help="such as 2026-11-21T07:30, or +2d")
-    period.add_argument("--to", dest="end", metavar="TIME", type=when, help="such as 2026-11-22, or +90d")
+    period.add_argument(
+        "--from", dest="start", metavar="TIME", type=parse_time, help="such as 2026-11-21T07:30, or +2d"
+    )
+    period.add_argument("--to", dest="end", metavar="TIME", type=parse_time, help="such as 2026-11-22, or +90d")
     period.add_argument("--on", metavar="DAY", help="one day: a date, a weekday, today or tomorrow")
     command.add_argument("--markdown", action="store_true", help="print Markdown, for a pull request's comment")
 
 
-def what_if(context: Context, arguments: argparse.Namespace) -> None:
+def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
     from dkronpy.cli.jobs.whatif_report import print_markdown, print_report
 
     _validate_options(arguments)
     period = _parse_period(arguments, context.now.astimezone().date())
     problems: list[str] = []
     documents = [document for document in read_files(arguments.files) if not _is_ignored(document)]
-    jobs, calendars = sort_documents(context, documents, problems)
+    jobs, calendars = split_documents(context, documents, problems)
     jobs += _build_changed_jobs(context, arguments)
     deleted: list[str] = arguments.delete
     request: dict[str, Any] = {
         **period,
         "jobs": [job.value for job in jobs],
-        "calendars": {plan.name: plan.written for plan in calendars},
+        "calendars": {plan.name: plan.document for plan in calendars},
         "deleted_jobs": [name for name in deleted if not name.startswith(_CALENDAR_PREFIX)],
         "deleted_calendars": [
             name.removeprefix(_CALENDAR_PREFIX) for name in deleted if name.startswith(_CALENDAR_PREFIX)
@@ -95,20 +97,20 @@ def what_if(context: Context, arguments: argparse.Namespace) -> None:
         if error.status != 400 or not error.errors:
             raise
         for field, message in error.errors:
-            problems.append(placed_problem(_OPTIONS_BY_FIELD.get(field.partition(".")[0], field), message, jobs))
-    raise CommandError("the question has errors", Exit.USAGE, tuple(problems))
+            problems.append(locate_problem(_OPTIONS_BY_FIELD.get(field.partition(".")[0], field), message, jobs))
+    raise CommandError("the question has errors", ExitCode.USAGE, tuple(problems))
 
 
 def _validate_options(arguments: argparse.Namespace) -> None:
     """Raise CommandError unless the options describe a change and don't contradict each other."""
     if arguments.schedule and not arguments.job:
-        raise CommandError("say which job gets the schedule: add --job JOB", Exit.USAGE)
+        raise CommandError("say which job gets the schedule: add --job JOB", ExitCode.USAGE)
     if arguments.job and not (arguments.schedule or arguments.timezone):
-        raise CommandError("say what changes in the job: add --schedule or --timezone", Exit.USAGE)
+        raise CommandError("say what changes in the job: add --schedule or --timezone", ExitCode.USAGE)
     if not (arguments.files or arguments.job or arguments.timezone or arguments.delete or arguments.away):
-        raise CommandError("name a change: a file, --job, --timezone, --delete or --away", Exit.USAGE)
+        raise CommandError("name a change: a file, --job, --timezone, --delete or --away", ExitCode.USAGE)
     if arguments.on and (arguments.start or arguments.end):
-        raise CommandError("--on names the whole period: remove it, or --from and --to", Exit.USAGE)
+        raise CommandError("--on names the whole period: remove it, or --from and --to", ExitCode.USAGE)
 
 
 def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]:
@@ -124,21 +126,21 @@ def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str |
         start, end = (datetime.combine(day + timedelta(days), time()).astimezone().isoformat() for days in (0, 1))
     except (ValueError, OverflowError):
         fix = "write a date such as 2026-12-24, a weekday, today or tomorrow"
-        raise CommandError(f"--on: {arguments.on!r} is not a day: {fix}", Exit.USAGE) from None
+        raise CommandError(f"--on: {arguments.on!r} is not a day: {fix}", ExitCode.USAGE) from None
     if day < today:
-        raise CommandError(f"--on: {day} has passed: write {today} or a later day", Exit.USAGE)
+        raise CommandError(f"--on: {day} has passed: write {today} or a later day", ExitCode.USAGE)
     return {"from": start, "to": end}
 
 
-def _is_ignored(document: Document) -> bool:
+def _is_ignored(document: FileDocument) -> bool:
     return isinstance(document.value, dict) and cast("dict[str, object]", document.value).get("kind") in _IGNORED_KINDS
 
 
-def _build_changed_jobs(context: Context, arguments: argparse.Namespace) -> list[Document]:
+def _build_changed_jobs(context: CommandContext, arguments: argparse.Namespace) -> list[FileDocument]:
     """Return the jobs of --job with their changes. --schedule replaces all of a job's schedules and dependencies."""
-    from dkronpy.util.files.documents import Document
+    from dkronpy.util.files.documents import FileDocument
 
     changes: dict[str, Any] = {"timezone": arguments.timezone} if arguments.timezone else {}
     if arguments.schedule:
         changes |= {"schedule": arguments.schedule, "schedules": [], "parent_job": "", "depends_on": None}
-    return [Document("--job", {**context.client.job(name), **changes}) for name in dict.fromkeys(arguments.job)]
+    return [FileDocument("--job", {**context.client.job(name), **changes}) for name in dict.fromkeys(arguments.job)]

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Format, Listing
-from dkronpy.cli.base.terminal import wrapped
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Listing, OutputFormat
+from dkronpy.cli.base.terminal import wrap_text
 from dkronpy.core.values.units import SECOND, format_duration
 
 if TYPE_CHECKING:
@@ -39,35 +39,35 @@ class _ReportTable(NamedTuple):
     note: str = ""
 
 
-def print_report(context: Context, report: WhatIf) -> None:
+def print_report(context: CommandContext, report: WhatIf) -> None:
     output = context.output
-    if output.form.structured:
-        output.data(report)
-    elif output.form is Format.TABULAR:
+    if output.format.is_structured:
+        output.print_data(report)
+    elif output.format is OutputFormat.TABULAR:
         rows = [*({**job, **job["effects"]} for job in report["jobs"]), *report["dependents"]]
-        output.rows(rows, Listing((), ("name", "before", "after", *_EFFECT_VERBS, "parents")), "")
+        output.print_rows(rows, Listing((), ("name", "before", "after", *_EFFECT_VERBS, "parents")), "")
         if not report["complete"]:
             context.note(f"dkron: the {_explain_truncation(report)}")
     else:
         size = output.terminal.size[0]
-        lines = wrapped(_summarize(report), size)
+        lines = wrap_text(_summarize(report), size)
         for columns, shown, note in _build_tables(report):
-            lines += ["", *output.table(shown, columns), *(wrapped(note, size) if note else ())]
+            lines += ["", *output.render_table(shown, columns), *(wrap_text(note, size) if note else ())]
         for line in lines:
-            output.line(line)
+            output.print_line(line)
 
 
-def print_markdown(context: Context, report: WhatIf) -> None:
+def print_markdown(context: CommandContext, report: WhatIf) -> None:
     lines = [f"**{_summarize(report)}**"]
     for columns, rows, note in _build_tables(report):
         table = [
             [column.title.capitalize() for column in columns],
-            ["--:" if column.right else "---" for column in columns],
+            ["--:" if column.align_right else "---" for column in columns],
             *([column.get_text(row).replace("_", r"\_") for column in columns] for row in rows),
         ]
         lines += ["", *(f"| {' | '.join(cells)} |" for cells in table), *(["", note] if note else [])]
     for line in lines:
-        context.output.line(line)
+        context.output.print_line(line)
 
 
 def _summarize(report: WhatIf) -> str:
@@ -85,14 +85,16 @@ def _explain_truncation(report: WhatIf) -> str:
 
 def _build_tables(report: WhatIf) -> list[_ReportTable]:
     jobs = sorted(report["jobs"], key=lambda job: -sum(job["effects"].values()))
-    counts = [Column(key.upper(), lambda row, key=key: f"{row[key]:,}", right=True) for key in ("before", "after")]
+    counts = [
+        Column(key.upper(), lambda row, key=key: f"{row[key]:,}", align_right=True) for key in ("before", "after")
+    ]
     sections = [
         _build_limited_table(
             jobs,
             Column("JOB", "name"),
             *counts,
             Column("RUNS", lambda job: _describe_effects(job["effects"], job.get("shift"))),
-            Column("THE FIRST", _describe_first_change, rank=1, least=16),
+            Column("THE FIRST", _describe_first_change, drop_rank=1, min_width=16),
         ),
         _build_limited_table(report["dependents"], Column("DEPENDENT", "name"), Column("WHY", _describe_reasons)),
     ]

@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Column, Field, Format, Listing, plain
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, sanitize
 from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable
-from dkronpy.cli.base.terminal import show_time, wrapped
-from dkronpy.core.values.units import parse_duration, show_span
+from dkronpy.cli.base.terminal import format_time, wrap_text
+from dkronpy.core.values.units import format_approximate_duration, parse_duration
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -45,9 +45,9 @@ def add_commands(commands: Subcommands) -> None:
     command = add_command(
         commands,
         "compare",
-        compare,
+        compare_jobs,
         "compare jobs with what their old scheduler did",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron compare --agreed-for 1d", "dkron take $(dkron compare --green)", "dkron compare --log syslog"],
     )
     command.add_argument("names", metavar="JOB", nargs="*", help="show these jobs with their differences")
@@ -64,12 +64,12 @@ def add_commands(commands: Subcommands) -> None:
     command.add_argument("--timezone", default="", metavar="ZONE", help="with --log: the zone of its times")
 
 
-def compare(context: Context, arguments: Namespace) -> Exit:
+def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
     _validate_options(arguments)
     client, names, agreed_for = context.client, list(dict.fromkeys(arguments.names)), arguments.agreed_for
     if arguments.forget:
         _forget_counterparts(context, names)
-        return Exit.OK
+        return ExitCode.OK
     if arguments.log:
         from dkronpy.cli.migration.compare_logs import send_logs
 
@@ -80,29 +80,29 @@ def compare(context: Context, arguments: Namespace) -> Exit:
     shown: Sequence[Comparison] = details or client.comparisons(agreed_for=agreed_for)
     green = [row["job"] for row in shown if row["status"] == "green"]
     if arguments.green:
-        context.output.done(green, "\n".join(green))
-    elif details and context.output.form is Format.PRETTY:
+        context.output.print_result(green, "\n".join(green))
+    elif details and context.output.format is OutputFormat.PRETTY:
         for number, row in enumerate(details):
             context.output.write("\n" if number else "")
-            context.output.fields(row, _describe_comparison(row))
+            context.output.print_details(row, _describe_comparison(row))
     else:
         _print_table(context, shown)
     if ran_twice := [row["job"] for row in shown if (row["difference"] or {}).get("kind") == "twice"]:
         listed = join_names(ran_twice, _MAX_LISTED_JOBS)
         context.note(f"dkron: RAN TWICE: {listed}: the old scheduler runs what was taken from it")
-    return Exit.OK if green and len(green) == len(shown) else Exit.FAILED
+    return ExitCode.OK if green and len(green) == len(shown) else ExitCode.FAILED
 
 
 def _validate_options(arguments: Namespace) -> None:
     if (arguments.node or arguments.timezone) and not arguments.log:
-        raise CommandError("--node and --timezone belong to --log", Exit.USAGE)
+        raise CommandError("--node and --timezone belong to --log", ExitCode.USAGE)
     if arguments.forget and (arguments.log or not arguments.names):
-        raise CommandError("--forget takes the names of jobs, and no --log", Exit.USAGE)
+        raise CommandError("--forget takes the names of jobs, and no --log", ExitCode.USAGE)
     with as_usage_error("--agreed-for: "):
         parse_duration(arguments.agreed_for or "0s")
 
 
-def _forget_counterparts(context: Context, names: Sequence[str]) -> None:
+def _forget_counterparts(context: CommandContext, names: Sequence[str]) -> None:
     comparisons = [context.client.comparison(name) for name in names]
     for name in names:
         context.client.forget_counterpart(name)
@@ -110,31 +110,33 @@ def _forget_counterparts(context: Context, names: Sequence[str]) -> None:
         f"{row['job']} is no longer compared{', and stays a shadow' if row['side'] == 'there' else ''}."
         for row in comparisons
     ]
-    context.output.done(names, "\n".join(lines))
+    context.output.print_result(names, "\n".join(lines))
 
 
 # ---- The table of all jobs. Below it, the jobs that differ are grouped by cause.
 
 
-def _print_table(context: Context, comparisons: Sequence[Comparison]) -> None:
+def _print_table(context: CommandContext, comparisons: Sequence[Comparison]) -> None:
     output = context.output
     rows: Sequence[Mapping[str, Any]] = comparisons
-    if output.form is Format.TABULAR:
+    if output.format is OutputFormat.TABULAR:
         rows = [{**row, **row["counts"], "cause": (row["difference"] or {}).get("cause")} for row in comparisons]
-    output.rows(rows, _LISTING, "No jobs are compared. Import them with --shadow first.")
-    if output.form is not Format.PRETTY or not comparisons:
+    output.print_rows(rows, _LISTING, "No jobs are compared. Import them with --shadow first.")
+    if output.format is not OutputFormat.PRETTY or not comparisons:
         return
     causes: dict[str, list[str]] = {}
     for row in comparisons:
         if row["status"] not in ("green", "waiting") and not row["follows"]:
             causes.setdefault(row["summary"], []).append(row["job"])
     for summary, names in causes.items():
-        output.line()
-        output.line(join_names(names, _MAX_LISTED_JOBS), "bold")
-        for line in wrapped(plain(summary), max(output.terminal.size[0] - 2, 20)):
-            output.line(f"  {line}")
-    output.line()
-    output.line(", ".join(f"{status}: {count}" for status, count in Counter(map(_format_status, comparisons)).items()))
+        output.print_line()
+        output.print_line(join_names(names, _MAX_LISTED_JOBS), "bold")
+        for line in wrap_text(sanitize(summary), max(output.terminal.size[0] - 2, 20)):
+            output.print_line(f"  {line}")
+    output.print_line()
+    output.print_line(
+        ", ".join(f"{status}: {count}" for status, count in Counter(map(_format_status, comparisons)).items())
+    )
 
 
 def _format_status(comparison: Comparison) -> str:
@@ -150,7 +152,11 @@ def _explain_status(comparison: Comparison) -> str:
     if (difference := comparison["difference"]) is None:
         return "no fire yet" if comparison["status"] == "waiting" and not comparison["counts"]["both"] else ""
     kind, offset = difference["kind"], difference["offset_seconds"]
-    what = f"{kind} by {show_span(abs(offset))}" if offset and kind in ("earlier", "later") else kind.replace("_", " ")
+    what = (
+        f"{kind} by {format_approximate_duration(abs(offset))}"
+        if offset and kind in ("earlier", "later")
+        else kind.replace("_", " ")
+    )
     return f"{_COUNT_LABELS[kind] if kind in ('twice', 'missed') else what}: {difference['cause'].replace('_', ' ')}"
 
 
@@ -160,22 +166,22 @@ def _sum_counts(comparison: Comparison, *names: str) -> str:
 
 
 def _format_agreement(comparison: Comparison) -> str:
-    return show_span(comparison["agreed_seconds"]) if comparison["agreed_seconds"] >= 1 else ""
+    return format_approximate_duration(comparison["agreed_seconds"]) if comparison["agreed_seconds"] >= 1 else ""
 
 
 _LISTING: Final = Listing(
     (
-        Column("JOB", "job", whole=True),
-        Column("STATUS", _format_status, style=lambda status: _STATUS_STYLES.get(status, ""), whole=True),
-        Column("RUNS", lambda row: row["side"].replace("_", " "), rank=2),
-        Column("AGREED", _format_agreement, rank=1, right=True),
-        Column("BOTH", lambda row: _sum_counts(row, "both"), rank=2, right=True),
-        Column("THERE", lambda row: _sum_counts(row, "only_there"), rank=3, right=True),
-        Column("HERE", lambda row: _sum_counts(row, "only_here"), rank=3, right=True),
-        Column("SHIFTED", lambda row: _sum_counts(row, "earlier", "later"), rank=3, right=True),
-        Column("ONCE", lambda row: _sum_counts(row, "once"), rank=4, right=True),
-        Column("TWICE", lambda row: _sum_counts(row, "twice"), rank=1, right=True, style="red"),
-        Column("MISSED", lambda row: _sum_counts(row, "missed"), rank=1, right=True, style="red"),
+        Column("JOB", "job", keep_whole=True),
+        Column("STATUS", _format_status, style=lambda status: _STATUS_STYLES.get(status, ""), keep_whole=True),
+        Column("RUNS", lambda row: row["side"].replace("_", " "), drop_rank=2),
+        Column("AGREED", _format_agreement, drop_rank=1, align_right=True),
+        Column("BOTH", lambda row: _sum_counts(row, "both"), drop_rank=2, align_right=True),
+        Column("THERE", lambda row: _sum_counts(row, "only_there"), drop_rank=3, align_right=True),
+        Column("HERE", lambda row: _sum_counts(row, "only_here"), drop_rank=3, align_right=True),
+        Column("SHIFTED", lambda row: _sum_counts(row, "earlier", "later"), drop_rank=3, align_right=True),
+        Column("ONCE", lambda row: _sum_counts(row, "once"), drop_rank=4, align_right=True),
+        Column("TWICE", lambda row: _sum_counts(row, "twice"), drop_rank=1, align_right=True, style="red"),
+        Column("MISSED", lambda row: _sum_counts(row, "missed"), drop_rank=1, align_right=True, style="red"),
         Column("WHY", _explain_status),
     ),
     ("job", "status", "side", "agreed_seconds", *_COUNT_LABELS, "cause", "summary"),
@@ -184,32 +190,32 @@ _LISTING: Final = Listing(
 # ---- The details of one job.
 
 
-def _describe_comparison(details: ComparisonDetails) -> list[Field]:
+def _describe_comparison(details: ComparisonDetails) -> list[Detail]:
     cutover, outputs = details["move"], details["outputs"]
     differences = [
-        f"{show_time(row['at'])}  {row['node'] + '  ' if row['node'] else ''}{row['message']}"
+        f"{format_time(row['at'])}  {row['node'] + '  ' if row['node'] else ''}{row['message']}"
         for row in details["differences"]
     ]
     if omitted := differences[_MAX_SHOWN_DIFFERENCES:]:
         differences[_MAX_SHOWN_DIFFERENCES:] = [f"and {len(omitted)} more: see --format json"]
     status = _format_status(details)
     return [
-        Field("Job", details["job"]),
-        Field("Status", f"{status}. {details['summary']}", _STATUS_STYLES.get(status, "")),
-        Field("Runs", details["side"].replace("_", " ")),
-        Field("Follows", ", ".join(details["follows"])),
-        Field("Counterpart", _describe_counterpart(details)),
-        Field("Switched", show_time(cutover["cut"]) if cutover and cutover["cut"] else ""),
-        Field("Switch waits", cutover["waiting"] if cutover else ""),
-        Field("Called off", cutover["failure"] if cutover else "", "red"),
-        Field("Compared", _format_period(details) if details["watched_until"] else ""),
-        Field("Agreed for", _format_agreement(details)),
-        Field("Fires", _format_counts(details["counts"])),
-        Field("Machines", "\n".join(map(_describe_machine, details["machines"]))),
-        Field("Notes", "\n".join(details["notes"])),
-        Field("Differences", "\n".join(differences)),
-        Field("Output there", outputs["there"] or "(none)" if outputs else ""),
-        Field("Output here", outputs["here"] or "(none)" if outputs else ""),
+        Detail("Job", details["job"]),
+        Detail("Status", f"{status}. {details['summary']}", _STATUS_STYLES.get(status, "")),
+        Detail("Runs", details["side"].replace("_", " ")),
+        Detail("Follows", ", ".join(details["follows"])),
+        Detail("Counterpart", _describe_counterpart(details)),
+        Detail("Switched", format_time(cutover["cut"]) if cutover and cutover["cut"] else ""),
+        Detail("Switch waits", cutover["waiting"] if cutover else ""),
+        Detail("Called off", cutover["failure"] if cutover else "", "red"),
+        Detail("Compared", _format_period(details) if details["watched_until"] else ""),
+        Detail("Agreed for", _format_agreement(details)),
+        Detail("Fires", _format_counts(details["counts"])),
+        Detail("Machines", "\n".join(map(_describe_machine, details["machines"]))),
+        Detail("Notes", "\n".join(details["notes"])),
+        Detail("Differences", "\n".join(differences)),
+        Detail("Output there", outputs["there"] or "(none)" if outputs else ""),
+        Detail("Output here", outputs["here"] or "(none)" if outputs else ""),
     ]
 
 
@@ -220,7 +226,7 @@ def _describe_counterpart(details: ComparisonDetails) -> str:
 
 
 def _format_period(details: ComparisonDetails) -> str:
-    return f"{show_time(details['since'])} to {show_time(details['watched_until'])}"
+    return f"{format_time(details['since'])} to {format_time(details['watched_until'])}"
 
 
 def _format_counts(counts: Mapping[str, Any]) -> str:
@@ -232,7 +238,7 @@ def _describe_machine(machine: Mapping[str, Any]) -> str:
     facts = (
         machine["problem"] or ("doesn't have the job" if machine["absent"] else ""),
         _format_counts(machine["counts"]),
-        f"up to {show_span(delay)} later there" if delay and delay > 0 else "",
+        f"up to {format_approximate_duration(delay)} later there" if delay and delay > 0 else "",
         machine["timezone"],
         "from a file" if machine["from_file"] else "",
     )

@@ -15,38 +15,45 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.files import display_name, read_data
-from dkronpy.cli.base.output import plain, pluralize
+from dkronpy.cli.base.output import pluralize, sanitize
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import value_of
+from dkronpy.core.model.nodes.member import strip_tag_count
 from dkronpy.core.schedule import ScheduleError, local_zone
-from dkronpy.core.schedule.zones import zone
-from dkronpy.core.values.fields import validated
+from dkronpy.core.schedule.zones import get_zone
+from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, Counterpart, Observation, OldRun, OldScheduler, Subject
-from dkronpy.features.migration.sources.contract import driver_of
+from dkronpy.features.migration.model.migration import (
+    OUTPUT_TAIL_CHARS,
+    Counterpart,
+    MigratingJob,
+    Observation,
+    OldRun,
+    OldScheduler,
+)
+from dkronpy.features.migration.sources.contract import load_driver
 from dkronpy.util.files.text import read_bytes
 
-PIECE: Final = 300_000
+TARGET_REQUEST_BYTES: Final = 300_000
 _MAX_UNPACKED_BYTES: Final = 1 << 30
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 
 
-def send_logs(context: Context, files: Sequence[str], names: Sequence[str], *, node: str, timezone: str) -> None:
+def send_logs(context: CommandContext, files: Sequence[str], names: Sequence[str], *, node: str, timezone: str) -> None:
     """Send the logged runs of the named jobs, by default of all jobs on the logs' machines. Raises CommandError."""
     try:
-        timezone = zone(timezone or local_zone()).name
+        timezone = get_zone(timezone or local_zone()).name
     except ScheduleError as error:
-        raise CommandError(f"--timezone: {error}", Exit.USAGE) from error
+        raise CommandError(f"--timezone: {error}", ExitCode.USAGE) from error
     subjects = _fetch_subjects(context, names)
     observations = [observation for file in files for observation in _read_log(file, list(subjects.values()), timezone)]
     machines = sorted({observation.node for observation in observations if observation.node})
     if node and len(machines) > 1:
-        raise CommandError(f"--node names one machine, but the records are of {', '.join(machines)}", Exit.USAGE)
+        raise CommandError(f"--node names one machine, but the records are of {', '.join(machines)}", ExitCode.USAGE)
     if node:
         observations = [
-            _assign_to_node(node, observation) if subjects[observation.job].counterpart.per_machine else observation
+            _assign_to_node(node, observation) if subjects[observation.job].counterpart.is_per_machine else observation
             for observation in observations
         ]
     for problem in dict.fromkeys(observation.problem for observation in observations if observation.problem):
@@ -56,7 +63,7 @@ def send_logs(context: Context, files: Sequence[str], names: Sequence[str], *, n
     if not relevant:
         where = f" on {', '.join(machines)}" if machines else ""
         raise CommandError(
-            plain(f"the records have nothing about a compared job{where} since its comparison began"),
+            sanitize(f"the records have nothing about a compared job{where} since its comparison began"),
             notes=("If the machine has another name here, give it with --node, or name the jobs.",),
         )
     for batch in _split_into_batches(relevant):
@@ -66,12 +73,14 @@ def send_logs(context: Context, files: Sequence[str], names: Sequence[str], *, n
     context.note(f"dkron: read {pluralize(runs, 'run')} of {pluralize(jobs, 'job')}")
 
 
-def _fetch_subjects(context: Context, names: Sequence[str]) -> dict[str, Subject]:
+def _fetch_subjects(context: CommandContext, names: Sequence[str]) -> dict[str, MigratingJob]:
     client = context.client
     comparisons = [client.comparison(name) for name in names] or client.comparisons()
     jobs = {job["name"]: job for job in client.jobs()}
     subjects = {
-        name: Subject(validated(Job, jobs[name]), validated(Counterpart, each["counterpart"]), parse_rfc3339(since))
+        name: MigratingJob(
+            parse_document(Job, jobs[name]), parse_document(Counterpart, each["counterpart"]), parse_rfc3339(since)
+        )
         for each in comparisons
         if (since := each["since"]) and (name := each["job"]) in jobs and not each["follows"]
     }
@@ -80,7 +89,7 @@ def _fetch_subjects(context: Context, names: Sequence[str]) -> dict[str, Subject
     return subjects
 
 
-def _read_log(file: str, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+def _read_log(file: str, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
     """Parse a log in the format of each scheduler that the subjects come from. Raises CommandError if none fits."""
     try:
         data = read_data(file)
@@ -89,19 +98,19 @@ def _read_log(file: str, subjects: Sequence[Subject], timezone: str) -> list[Obs
                 data = read_bytes(unpacked, _MAX_UNPACKED_BYTES)  # pyrefly: ignore
     except (OSError, EOFError, ValueError, zlib.error) as error:
         why = getattr(error, "strerror", None) or error
-        raise CommandError(f"cannot read {display_name(file)}: {why}", Exit.USAGE) from error
-    by_scheduler: dict[OldScheduler, list[Subject]] = {}
+        raise CommandError(f"cannot read {display_name(file)}: {why}", ExitCode.USAGE) from error
+    by_scheduler: dict[OldScheduler, list[MigratingJob]] = {}
     for subject in subjects:
         by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
     observations: list[Observation] = []
     errors: list[str] = []
     for scheduler, scheduler_subjects in by_scheduler.items():
         try:
-            observations += driver_of(scheduler).read(data, scheduler_subjects, timezone)
+            observations += load_driver(scheduler).read_log(data, scheduler_subjects, timezone)
         except ValueError as error:
-            errors.append(plain(f"{scheduler}: {error}"))
+            errors.append(sanitize(f"{scheduler}: {error}"))
     if len(errors) == len(by_scheduler):
-        raise CommandError(f"{display_name(file)} has no records of the old scheduler", Exit.USAGE, tuple(errors))
+        raise CommandError(f"{display_name(file)} has no records of the old scheduler", ExitCode.USAGE, tuple(errors))
     return observations
 
 
@@ -110,7 +119,7 @@ def _assign_to_node(node: str, observation: Observation) -> Observation:
 
 
 def _drop_foreign_observations(
-    context: Context, observations: Sequence[Observation], subjects: dict[str, Subject]
+    context: CommandContext, observations: Sequence[Observation], subjects: dict[str, MigratingJob]
 ) -> list[Observation]:
     """Drop observations of jobs that don't belong on the observed machine, but match because of an equal command."""
     tags = {member["Name"]: member["Tags"] for member in context.client.members()}
@@ -122,7 +131,7 @@ def _drop_foreign_observations(
         if node and counterpart.nodes:
             return node in counterpart.nodes
         if node in tags:
-            return all(tags[node].get(key) == value_of(value) for key, value in job.tags.items())
+            return all(tags[node].get(key) == strip_tag_count(value) for key, value in job.tags.items())
         if (name, node) in has_run:
             return True
         return any(each["node"] == node and each["from_file"] for each in context.client.comparison(name)["machines"])
@@ -139,7 +148,7 @@ def _split_into_batches(observations: Sequence[Observation]) -> Iterator[list[Ob
             batch.append(piece)
             size += len(msgspec.json.encode(piece))
             # The last piece can add another half of a request, so a batch ends at half the size.
-            if size >= PIECE // 2:
+            if size >= TARGET_REQUEST_BYTES // 2:
                 yield batch
                 batch = []
                 size = 0
@@ -153,10 +162,10 @@ def _split_observation(observation: Observation) -> Iterator[Observation]:
     runs: list[OldRun] = []
     for run in observation.runs:
         # Runs that started at the same instant must stay in the same period.
-        if size >= PIECE // 2 and since < runs[-1].started < run.started:
+        if size >= TARGET_REQUEST_BYTES // 2 and since < runs[-1].started < run.started:
             yield replace(observation, since=since, until=runs[-1].started, runs=tuple(runs))
             since, size = runs[-1].started, 0
             runs = []
-        runs.append(replace(run, output=run.output[-OUTPUT_TAIL:]) if run.output else run)
+        runs.append(replace(run, output=run.output[-OUTPUT_TAIL_CHARS:]) if run.output else run)
         size += len(msgspec.json.encode(runs[-1]))
     yield replace(observation, since=since, runs=tuple(runs))

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Format, Listing, plain, state_style
+from dkronpy.cli.base.context import CommandContext, ExitCode, as_usage_error
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.parser import Subcommands, add_command
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply_kinds import Plan
+    from dkronpy.cli.jobs.apply_kinds import PlannedChange
     from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
 
 _HELP_DETAILS: Final = """\
@@ -33,7 +33,7 @@ def add_command_to(group: Subcommands) -> None:
         "acl",
         import_acl,
         "import the ACL policies of Dkron Pro as roles",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron import acl readonly.json --dry-run", "dkron import acl policies/"],
     )
     command.add_argument("files", metavar="FILE|DIR", nargs="+")
@@ -41,8 +41,8 @@ def add_command_to(group: Subcommands) -> None:
     command.add_argument("--replace", action="store_true", help="replace existing roles that differ")
 
 
-def import_acl(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.cli.jobs.apply_kinds import write
+def import_acl(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.cli.jobs.apply_kinds import write_change
 
     with as_usage_error("nothing was changed: "):
         imported = _read_policy_files(arguments.files)
@@ -52,42 +52,42 @@ def import_acl(context: Context, arguments: Namespace) -> Exit:
     rows = [row for _, policy_rows in reports for row in policy_rows]
     for row in rows:
         if row["action"] in ("created", "changed") and not arguments.dry_run:
-            write(context.client, plans[row["name"]])
+            write_change(context.client, plans[row["name"]])
     _print_report(context, rows)
     _print_token_advice(context, reports)
-    return Exit.FAILED if any(row["problem"] for row in rows) else Exit.OK
+    return ExitCode.FAILED if any(row["problem"] for row in rows) else ExitCode.OK
 
 
 def _read_policy_files(names: Sequence[str]) -> list[PolicyRoles]:
     """Read the policies in files or directories, and convert each to roles. Raises CommandError and ValueError."""
-    from dkronpy.cli.base.files import display_name, documents_in, read_argument
+    from dkronpy.cli.base.files import display_name, list_document_files, read_input_file
     from dkronpy.features.migration.sources.dkron.acl_policies import read_policies
-    from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
+    from dkronpy.features.migration.sources.dkron.acl_roles import convert_policy
 
     return [
-        roles_for(policy)
-        for file in dict.fromkeys(file for name in names for file in documents_in(name))
-        for policy in read_policies(read_argument(file), display_name(file), "" if file == "-" else Path(file).stem)
+        convert_policy(policy)
+        for file in dict.fromkeys(file for name in names for file in list_document_files(name))
+        for policy in read_policies(read_input_file(file), display_name(file), "" if file == "-" else Path(file).stem)
     ]
 
 
-def _plan_roles(context: Context, imported: Sequence[PolicyRoles]) -> dict[str, Plan]:
+def _plan_roles(context: CommandContext, imported: Sequence[PolicyRoles]) -> dict[str, PlannedChange]:
     """Check each role, and compare it with the server's. Raises ValueError."""
-    from dkronpy.cli.jobs.apply_kinds import planned
-    from dkronpy.util.files.documents import Document
+    from dkronpy.cli.jobs.apply_kinds import plan_change
+    from dkronpy.util.files.documents import FileDocument
 
-    documents: dict[str, Document] = {}
+    documents: dict[str, FileDocument] = {}
     for converted in imported:
         for role in converted.roles:
             if other := documents.get(role["name"]):
-                places = f"{other.place} and {converted.policy.place}"
+                places = f"{other.location} and {converted.policy.location}"
                 raise ValueError(f"policies in {places} both become the role {role['name']}: rename one")
-            documents[role["name"]] = Document(converted.policy.place, {"kind": "role", **role})
-    return {name: planned(context.client, document) for name, document in documents.items()}
+            documents[role["name"]] = FileDocument(converted.policy.location, {"kind": "role", **role})
+    return {name: plan_change(context.client, document) for name, document in documents.items()}
 
 
 def _build_rows(
-    imported: PolicyRoles, plans: Mapping[str, Plan], stored: Sequence[Mapping[str, Any]], *, replace: bool
+    imported: PolicyRoles, plans: Mapping[str, PlannedChange], stored: Sequence[Mapping[str, Any]], *, replace: bool
 ) -> list[Row]:
     """Return a report row for each role of a policy, and for each obsolete role from an earlier import of it. The first
     row also lists how the roles behave differently from the policy."""
@@ -103,7 +103,7 @@ def _build_rows(
             "problem": problem,
             "differs": differs,
             "changes": [],
-            "place": imported.policy.place,
+            "place": imported.policy.location,
         }
 
     rows = [row({"name": imported.policy.name}, "refused", imported.problem)] if imported.problem else []
@@ -114,7 +114,7 @@ def _build_rows(
             problem = f"a role of this name exists and differs in {', '.join(differs)}: use --replace to replace it"
             rows.append(row(role, "kept", problem, differs))
         else:
-            rows.append(row(role, plan.row()["action"], differs=differs))
+            rows.append(row(role, plan.to_row()["action"], differs=differs))
     rows[0]["changes"] = [{"kind": change.kind.value, "text": change.text} for change in imported.changes]
     for role in stored:
         if role["description"] == role_description(imported.policy) and role["name"] not in plans:
@@ -123,28 +123,28 @@ def _build_rows(
     return rows
 
 
-def _print_report(context: Context, rows: Sequence[Row]) -> None:
+def _print_report(context: CommandContext, rows: Sequence[Row]) -> None:
     output = context.output
-    if output.form is Format.PRETTY:
+    if output.format is OutputFormat.PRETTY:
         for row in rows:
             jobs = "all jobs" if row["jobs"] in ([], ["*"]) else ", ".join(row["jobs"])
             role = f"  {row['level']} of {jobs}" if row["level"] else ""
-            output.line(plain(f"{row['action']:9} {row['name']}{role}"), state_style(row["action"]))
+            output.print_line(sanitize(f"{row['action']:9} {row['name']}{role}"), state_style(row["action"]))
             for change in row["changes"]:
-                output.line(f"    ! {plain(change['text'])}", "yellow")
+                output.print_line(f"    ! {sanitize(change['text'])}", "yellow")
     else:
-        output.rows(rows, Listing((), _TABULAR_KEYS), "")
+        output.print_rows(rows, Listing((), _TABULAR_KEYS), "")
     for row in rows:
-        changes = [change["text"] for change in row["changes"]] if output.form is Format.TABULAR else []
+        changes = [change["text"] for change in row["changes"]] if output.format is OutputFormat.TABULAR else []
         for message in filter(None, (row["problem"], *changes)):
             context.warn(f"{row['name']}: {message}")
 
 
-def _print_token_advice(context: Context, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
+def _print_token_advice(context: CommandContext, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
     """Print the command that creates a token, for each policy whose roles were all imported."""
     ready = [result for result, rows in reports if result.roles and all(row["action"] != "kept" for row in rows)]
     if ready:
         context.note("dkron: Dkron's tokens don't work here. Make a new one for each holder of a policy:")
     for converted in ready:
         roles = " ".join(f"--role {role['name']}" for role in converted.roles)
-        context.note(plain(f"  dkron token create NAME {roles}  # {converted.policy.name}"))
+        context.note(sanitize(f"  dkron token create NAME {roles}  # {converted.policy.name}"))

@@ -8,17 +8,17 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import Context, Exit
+from dkronpy.cli.base.context import CommandContext, ExitCode
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.base.terminal import Progress
-from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
-    from dkronpy.features.migration.importer.dump import Dump
-    from dkronpy.features.migration.importer.mapped import Mapped
+    from dkronpy.features.migration.importer.dump import DkronDump
+    from dkronpy.features.migration.importer.imported_job import ImportedJob
 
-_HELP_DETAILS: Final = f"""{MORE}
+_HELP_DETAILS: Final = f"""{IMPORT_HELP_DETAILS}
 
 The other Dkron is only read and keeps running its jobs: use --shadow, stop it,
 or run `dkron pause` here first."""
@@ -44,7 +44,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "boltdb",
         import_boltdb,
         "import the database file of a Dkron 1.x",
-        more=_HELP_DETAILS,
+        details=_HELP_DETAILS,
         examples=["dkron import boltdb /var/lib/dkron/dkron.db --dry-run"],
     )
     boltdb.add_argument("file", metavar="FILE", type=Path)
@@ -54,7 +54,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "dkron",
         import_dkron,
         "import from a running Dkron, its data directory or its backup",
-        more=f"{_HELP_DETAILS}\n\n{_SOURCES_HELP}",
+        details=f"{_HELP_DETAILS}\n\n{_SOURCES_HELP}",
         examples=[
             "dkron import dkron http://old:8080 --dry-run",
             "dkron import dkron /var/lib/dkron",
@@ -77,7 +77,7 @@ def _add_store_command(group: Subcommands, kind: str, name: str) -> ArgumentPars
         kind,
         import_store,
         f"import the keys of a Dkron 1.x from {name}",
-        more=f"{_HELP_DETAILS}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
+        details=f"{_HELP_DETAILS}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
         examples=[f"dkron import {kind} 10.0.0.9:{_EXAMPLE_PORTS.get(kind, 2379)} --dry-run"],
     )
     command.set_defaults(kind=kind)
@@ -92,29 +92,29 @@ def _add_keyspace(command: ArgumentParser) -> None:
     command.add_argument("--keyspace", default="dkron", help="the keyspace of that Dkron (default: %(default)s)")
 
 
-def import_boltdb(context: Context, arguments: Namespace) -> Exit:
+def import_boltdb(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.migration.sources.dkron.readers import read_boltdb
 
     return _import_dump(context, arguments, lambda: read_boltdb(arguments.file, arguments.keyspace))
 
 
-def import_store(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.features.migration.sources.dkron.stores import Access, read_store
+def import_store(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.features.migration.sources.dkron.stores import DkronStoreAccess, read_store
 
     password = os.environ.get("DKRON_BACKEND_PASSWORD", "")
-    access = Access(tuple(arguments.machines), arguments.username, password, arguments.keyspace)
+    access = DkronStoreAccess(tuple(arguments.machines), arguments.username, password, arguments.keyspace)
     return _import_dump(context, arguments, lambda: read_store(arguments.kind, access))
 
 
-def import_dkron(context: Context, arguments: Namespace) -> Exit:
+def import_dkron(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.migration.sources.dkron.data.directory import read_data_dir
     from dkronpy.features.migration.sources.dkron.readers import read_json, read_server
 
     source: str = arguments.source
 
-    def read() -> Dump:
+    def read() -> DkronDump:
         if source.startswith(("http://", "https://")):
-            with Progress("reading the executions of job") as progress:
+            with ProgressLine("reading the executions of job") as progress:
                 return read_server(source, context.certificates, progress.update)
         if not Path(source).is_dir():
             return read_json(Path(source), arguments.executions)
@@ -125,14 +125,14 @@ def import_dkron(context: Context, arguments: Namespace) -> Exit:
     return _import_dump(context, arguments, read)
 
 
-def _import_dump(context: Context, arguments: Namespace, read: Callable[[], Dump]) -> Exit:
-    from dkronpy.features.migration.sources.dkron.importer import mapped
-    from dkronpy.features.migration.sources.dkron.readers import WITHOUT_URL
+def _import_dump(context: CommandContext, arguments: Namespace, read: Callable[[], DkronDump]) -> ExitCode:
+    from dkronpy.features.migration.sources.dkron.importer import convert_dump
+    from dkronpy.features.migration.sources.dkron.readers import NO_URL_HINT
 
-    def read_jobs(now: TimeNs) -> list[Mapped]:
+    def read_jobs(now: TimeNs) -> list[ImportedJob]:
         dump = read()
         if arguments.shadow and not dump.url:
-            context.note(f"dkron: the source is not a running Dkron, {WITHOUT_URL}")
-        return mapped(dump, now=now)
+            context.note(f"dkron: the source is not a running Dkron, {NO_URL_HINT}")
+        return convert_dump(dump, now=now)
 
     return import_jobs(context, arguments, read_jobs)

@@ -8,17 +8,17 @@ from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Format, Listing, plain
-from dkronpy.cli.base.parser import Subcommands, add_command, add_pairs
-from dkronpy.cli.base.terminal import Progress
-from dkronpy.cli.migration.import_jobs import MORE, import_jobs, translate_read_errors
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize
+from dkronpy.cli.base.parser import Subcommands, add_command, add_pair_option
+from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs, translate_read_errors
 
 if TYPE_CHECKING:
     from dkronpy.client import Job
-    from dkronpy.features.migration.importer.plan import Plan
-    from dkronpy.features.migration.sources.dsari.importer import Found
-    from dkronpy.features.migration.sources.dsari.runs import Runs
+    from dkronpy.features.migration.importer.plan import ImportPlan
+    from dkronpy.features.migration.sources.dsari.importer import DsariImport
+    from dkronpy.features.migration.sources.dsari.runs import DsariRunIndex
 
 _RETENTION_HINT: Final = (
     "These limits are in the jobs' `retention` (--with-history --replace removes them) or in the servers' settings. "
@@ -36,14 +36,14 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "dsari",
         import_dsari,
         "import a configuration directory of dsari once, also with all runs",
-        more=f"{MORE}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead.",
+        details=f"{IMPORT_HELP_DETAILS}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead.",
         examples=[
             "dkron import dsari /etc/dsari --tag role=batch:1 --dry-run",
             "dkron import dsari /etc/dsari --with-history",
         ],
     )
     dsari.add_argument("directory", metavar="DIR", type=Path)
-    add_pairs(dsari, "--tag", "run the jobs on nodes with this tag")
+    add_pair_option(dsari, "--tag", "run the jobs on nodes with this tag")
     history = dsari.add_argument_group("history")
     history.add_argument(
         "--with-history", action="store_true", help="also import all runs with their output, and keep them for ever"
@@ -63,7 +63,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "dsari-history",
         import_dsari_history,
         "import the runs that dsari has recorded",
-        more="Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"
+        details="Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"
         "The database is only read. Importing again is safe.",
         examples=[
             "dkron import dsari-history /var/lib/dsari/dsari.sqlite3 --data-dir /var/lib/dsari",
@@ -86,22 +86,24 @@ def _add_timezone(command: Any) -> None:
     )
 
 
-def import_dsari(context: Context, arguments: Namespace) -> Exit:
+def import_dsari(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.core.model.cluster_zone import ClusterZone
-    from dkronpy.core.schedule.zones import shared_zone
-    from dkronpy.features.dsari.values import InvalidConfig
+    from dkronpy.core.schedule.zones import override_default_zone
+    from dkronpy.features.dsari.values import DsariConfigError
     from dkronpy.features.migration.sources.dsari.importer import read_dsari
 
     stored = context.client.jobs()
     try:
-        with shared_zone(ClusterZone.named(context.client.index()["agent"].get("timezone", ""))):
+        with override_default_zone(ClusterZone.from_name(context.client.index()["agent"].get("timezone", ""))):
             imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
-    except InvalidConfig as error:
+    except DsariConfigError as error:
         problems = tuple(map(str, error.problems))
-        raise CommandError(f"nothing was changed: {arguments.directory} is invalid", Exit.USAGE, problems) from error
+        raise CommandError(
+            f"nothing was changed: {arguments.directory} is invalid", ExitCode.USAGE, problems
+        ) from error
     for warning in imported.warnings:
         # The warnings say that these keys are ignored, which is not true with --with-history.
-        if not (arguments.with_history and warning.place.endswith(_HISTORY_KEY_SUFFIXES)):
+        if not (arguments.with_history and warning.location.endswith(_HISTORY_KEY_SUFFIXES)):
             context.warn(str(warning))
     if arguments.with_history:
         return _import_with_history(context, arguments, imported, stored)
@@ -110,7 +112,7 @@ def import_dsari(context: Context, arguments: Namespace) -> Exit:
     return code
 
 
-def _define_groups(context: Context, arguments: Namespace, groups: Mapping[str, int]) -> None:
+def _define_groups(context: CommandContext, arguments: Namespace, groups: Mapping[str, int]) -> None:
     defined = {group["name"] for group in context.client.groups() if group["defined"]}
     for name, slots in groups.items():
         if name in defined:
@@ -119,24 +121,26 @@ def _define_groups(context: Context, arguments: Namespace, groups: Mapping[str, 
             context.client.define_group(name, slots)
 
 
-def _import_with_history(context: Context, arguments: Namespace, imported: Found, jobs: Sequence[Job]) -> Exit:
+def _import_with_history(
+    context: CommandContext, arguments: Namespace, imported: DsariImport, jobs: Sequence[Job]
+) -> ExitCode:
     """Import the jobs, then their runs. Unless --allow-loss is given, import nothing if a part would be lost."""
-    from dkronpy.features.migration.sources.dsari.importer import find_place, names_of, with_runs
+    from dkronpy.features.migration.sources.dsari.importer import assign_job_names, find_data_location, with_runs
     from dkronpy.features.migration.sources.dsari.runs import read_rows
 
     with translate_read_errors():
-        location = find_place(arguments.directory, imported.values, arguments.data_dir, arguments.database)
+        location = find_data_location(arguments.directory, imported.values, arguments.data_dir, arguments.database)
         unfinished = {job for (job,) in read_rows(location.database, "runs_running", ("job_name",), arguments.timezone)}
     if unfinished:
         text = f"runs without an end are left out, of {', '.join(sorted(unfinished))}"
         context.warn(f"{text}. If dsari still runs, stop it and import again")
     with _read_runs(location.database, arguments.timezone) as runs:
-        names = names_of(runs.jobs, imported.names)
+        names = assign_job_names(runs.jobs, imported.names)
         planned = with_runs(imported.jobs, runs.jobs, names, replace=arguments.replace)
         targets: dict[str, Any] = {}
         lost: list[str] = []
 
-        def check(plans: Sequence[Plan], stored: Mapping[str, Job]) -> None:
+        def check(plans: Sequence[ImportPlan], stored: Mapping[str, Job]) -> None:
             """Find the job that receives the runs of each dsari job, and stop the import if runs would be lost."""
             written = {plan.job.name: plan.job.document for plan in plans if plan.action in _WRITING_ACTIONS}
             resulting_jobs = {**stored, **written}
@@ -154,21 +158,21 @@ def _import_with_history(context: Context, arguments: Namespace, imported: Found
         code = import_jobs(context, arguments, lambda _now: planned, check=check, stored=jobs)
         _define_groups(context, arguments, imported.groups)
         if arguments.dry_run:
-            return Exit.FAILED if lost else code
+            return ExitCode.FAILED if lost else code
         return max(code, _import_runs(context, runs, targets, location.data_dir, lossy=bool(lost)))
 
 
-def import_dsari_history(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.features.migration.sources.dsari.importer import stored_name
+def import_dsari_history(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.features.migration.sources.dsari.importer import find_stored_name
 
     with _read_runs(arguments.dsn, arguments.timezone) as runs:
         stored = {job["name"]: job for job in context.client.jobs()}
-        names = {job: stored_name(job, stored) for job in runs.jobs}
+        names = {job: find_stored_name(job, stored) for job in runs.jobs}
         targets = {job: stored[name] for job, name in names.items() if name in stored}
         lost = _describe_losses(context, runs, targets, stored, arguments.data_dir)
         for line in lost:
             context.warn(line)
-        code = Exit.OK
+        code = ExitCode.OK
         if not arguments.dry_run:
             code = _import_runs(context, runs, targets, arguments.data_dir, lossy=bool(lost))
         records = [
@@ -176,50 +180,52 @@ def import_dsari_history(context: Context, arguments: Namespace) -> Exit:
             for job, count in runs.jobs.items()
         ]
     output = context.output
-    if output.form is Format.PRETTY:
+    if output.format is OutputFormat.PRETTY:
         for record in records:
-            output.line(plain(f"{record['action']:10} {record['name']}  {record['executions']} executions"))
+            output.print_line(sanitize(f"{record['action']:10} {record['name']}  {record['executions']} executions"))
     else:
-        output.rows(records, Listing((), ("name", "executions", "action")), "")
+        output.print_rows(records, Listing((), ("name", "executions", "action")), "")
     left_out = names.keys() - targets.keys()
     for job in sorted(left_out):
         context.warn(f"{names[job]}: no such job here; its executions were not imported")
-    return Exit.FAILED if left_out else code
+    return ExitCode.FAILED if left_out else code
 
 
-def _read_runs(database: str, timezone: str) -> Runs:
-    from dkronpy.features.migration.sources.dsari.runs import COLUMNS, Runs, read_rows
+def _read_runs(database: str, timezone: str) -> DsariRunIndex:
+    from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRunIndex, read_rows
 
-    with translate_read_errors(), Progress("reading run") as progress:
-        return Runs(progress.count(read_rows(database, "runs", COLUMNS, timezone)))
+    with translate_read_errors(), ProgressLine("reading run") as progress:
+        return DsariRunIndex(progress.track(read_rows(database, "runs", RUN_COLUMNS, timezone)))
 
 
 def _describe_losses(
-    context: Context, runs: Runs, jobs: Mapping[str, Any], stored: Container[str], data_dir: Path | None
+    context: CommandContext, runs: DsariRunIndex, jobs: Mapping[str, Any], stored: Container[str], data_dir: Path | None
 ) -> list[str]:
     """Return lines about the runs and output that exceed the cluster's retention limits, and a hint on raising them."""
-    from dkronpy.features.migration.sources.dsari.transfer import losses
+    from dkronpy.features.migration.sources.dsari.transfer import predict_losses
 
     with translate_read_errors():
-        lost = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
+        lost = sorted(predict_losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
     return [*(f"{job}: the history here {text}" for job, text in lost), _RETENTION_HINT] if lost else []
 
 
-def _import_runs(context: Context, runs: Runs, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool) -> Exit:
+def _import_runs(
+    context: CommandContext, runs: DsariRunIndex, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool
+) -> ExitCode:
     """Import the runs of `jobs`, which is keyed by their names in dsari, and print a count. A missing run is a failure,
     unless `lossy` says that the user was warned of it."""
-    from dkronpy.features.migration.sources.dsari.transfer import transfer
+    from dkronpy.features.migration.sources.dsari.transfer import transfer_runs
 
     total = sum(runs.jobs[job].total for job in jobs)
     new = missing = 0
     unreadable: list[tuple[str, str]] = []
-    with Progress("writing run") as progress:
+    with ProgressLine("writing run") as progress:
         for original, job in jobs.items():
-            result = transfer(context.client, job["name"], progress.count(runs.of(original), total), data_dir)
+            result = transfer_runs(context.client, job["name"], progress.track(runs.for_job(original), total), data_dir)
             new += result.new
             missing += result.missing
             unreadable += [(job["name"], reason) for reason in result.unreadable]
     for name, reason in unreadable:
         context.warn(f"{name}: a run was imported without its output: {reason}")
     context.note(f"dkron: {total - missing} of {total} runs in {len(jobs)} jobs are here now, {new} of them new")
-    return Exit.FAILED if unreadable or (missing and not lossy) else Exit.OK
+    return ExitCode.FAILED if unreadable or (missing and not lossy) else ExitCode.OK

@@ -10,25 +10,25 @@ from collections.abc import Callable, Container, Generator, Iterable, Iterator, 
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Format, Listing, plain, state_style
-from dkronpy.cli.base.terminal import Progress
-from dkronpy.cli.jobs.shadows import require_shadows
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.cli.jobs.shadows import require_shadow_support
 from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
     from dkronpy.client import Job
     from dkronpy.features.migration.importer.changes import ImportChange
-    from dkronpy.features.migration.importer.mapped import Mapped
-    from dkronpy.features.migration.importer.plan import Plan
+    from dkronpy.features.migration.importer.imported_job import ImportedJob
+    from dkronpy.features.migration.importer.plan import ImportPlan
 
-    MatchJobs = Callable[[Sequence[Mapped], Iterable[Job]], tuple[list[Mapped], list[Mapped]]]
+    MatchJobs = Callable[[Sequence[ImportedJob], Iterable[Job]], tuple[list[ImportedJob], list[ImportedJob]]]
     """Matches the source's jobs with the server's. Returns the source's jobs under their names on the server, and the
     jobs from an earlier import that the source no longer has."""
-    CheckPlans = Callable[[Sequence[Plan], Mapping[str, Job]], None]
+    CheckPlans = Callable[[Sequence[ImportPlan], Mapping[str, Job]], None]
     """Raises CommandError if the plans, together with the server's jobs, must not be carried out."""
 
-MORE: Final = """\
+IMPORT_HELP_DETAILS: Final = """\
 Reads and checks everything before it writes anything. For each job, reports
 what works differently here, what is not imported, and the next fires at
 the source and here. Keeps existing jobs that differ, unless --replace is given.
@@ -42,26 +42,26 @@ def translate_read_errors() -> Generator[None]:
     try:
         yield
     except ValueError as error:
-        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
+        raise CommandError(f"nothing was changed: {error}", ExitCode.USAGE) from error
     except OSError as error:
-        raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
+        raise CommandError(f"cannot read {error.filename}: {error.strerror}", ExitCode.USAGE) from error
 
 
 def import_jobs(
-    context: Context,
+    context: CommandContext,
     arguments: Namespace,
-    read: Callable[[TimeNs], list[Mapped]],
+    read: Callable[[TimeNs], list[ImportedJob]],
     match: MatchJobs | None = None,
     check: CheckPlans | None = None,
     stored: Sequence[Job] | None = None,
-) -> Exit:
+) -> ExitCode:
     """Import the jobs that `read` returns for the current time, or with --dry-run only report them. Calls `check`
     before it writes anything. `stored` are the server's jobs, if the caller has read them."""
-    from dkronpy.features.migration.importer.plan import Action, Plan, carry_out, plans
-    from dkronpy.features.migration.importer.sides import Sides
+    from dkronpy.features.migration.importer.plan import ImportAction, ImportPlan, execute_import, plan_import
+    from dkronpy.features.migration.importer.shadows import ShadowAssigner
 
     if arguments.old_nodes and not arguments.shadow:
-        raise CommandError("--old-node says where shadows are compared: add --shadow", Exit.USAGE)
+        raise CommandError("--old-node says where shadows are compared: add --shadow", ExitCode.USAGE)
     now = time.time_ns()
     with translate_read_errors():
         imported = read(now)
@@ -69,25 +69,27 @@ def import_jobs(
     imported, gone = match(imported, stored_by_name.values()) if match else (imported, [])
     # `sides` decides whether each job becomes a shadow. Jobs that were cut over are expected to be missing at the
     # source.
-    sides = Sides(context.client, stored_by_name, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
-    job_plans = plans(context.client, map(sides.placed, imported), stored_by_name, replace=arguments.replace, now=now)
-    job_plans += [Plan(job, Action.GONE) for job in gone if job.name not in sides.taken]
-    if any(plan.writes and plan.shadow for plan in job_plans):
-        require_shadows(context)
+    sides = ShadowAssigner(context.client, stored_by_name, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
+    job_plans = plan_import(
+        context.client, map(sides.assign, imported), stored_by_name, replace=arguments.replace, now=now
+    )
+    job_plans += [ImportPlan(job, ImportAction.GONE) for job in gone if job.name not in sides.cut_over_jobs]
+    if any(plan.needs_write and plan.shadow for plan in job_plans):
+        require_shadow_support(context)
     if check is not None:
         check(job_plans, stored_by_name)
     if not arguments.dry_run:
-        with Progress("writing execution") as progress:
-            carry_out(context.client, job_plans, progress.update)
+        with ProgressLine("writing execution") as progress:
+            execute_import(context.client, job_plans, progress.update)
     _print_report(context, job_plans, commands=arguments.dry_run)
     _print_advice(context, arguments, job_plans)
     if arguments.shadow:
-        _print_shadow_advice(context, arguments, job_plans, sides.taken)
-    is_complete = all(plan.action.done and not (plan.problem or plan.left_out) for plan in job_plans)
-    return Exit.OK if is_complete else Exit.FAILED
+        _print_shadow_advice(context, arguments, job_plans, sides.cut_over_jobs)
+    is_complete = all(plan.action.is_successful and not (plan.problem or plan.left_out) for plan in job_plans)
+    return ExitCode.OK if is_complete else ExitCode.FAILED
 
 
-def _print_advice(context: Context, arguments: Namespace, plans: Sequence[Plan]) -> None:
+def _print_advice(context: CommandContext, arguments: Namespace, plans: Sequence[ImportPlan]) -> None:
     """Print what the user has to do."""
     new = [plan.job.document for plan in plans if plan.action in ("created", "changed")]
     if users := {str(job["executor_config"]["su"]) for job in new if "su" in (job.get("executor_config") or ())}:
@@ -103,7 +105,7 @@ def _print_advice(context: Context, arguments: Namespace, plans: Sequence[Plan])
 
 
 def _print_shadow_advice(
-    context: Context, arguments: Namespace, plans: Sequence[Plan], cut_over: Container[str]
+    context: CommandContext, arguments: Namespace, plans: Sequence[ImportPlan], cut_over: Container[str]
 ) -> None:
     """Print which jobs --shadow has left running, which nodes are unknown, and the next step."""
     existing = [plan for plan in plans if plan.action in ("changed", "unchanged", "kept")]
@@ -114,19 +116,19 @@ def _print_shadow_advice(
         members = {member["Name"] for member in context.client.members()}
         if unknown := [name for name in arguments.old_nodes if name not in members]:
             context.warn(f"--old-node: start an agent on {', '.join(unknown)}: there is no such node yet")
-    if not arguments.dry_run and any(plan.compared and not plan.problem for plan in plans):
+    if not arguments.dry_run and any(plan.needs_counterpart and not plan.problem for plan in plans):
         context.note(
             "dkron: the shadows start nothing. Once they have been due, see if both sides agree: dkron compare"
         )
 
 
-def _print_report(context: Context, plans: Sequence[Plan], *, commands: bool) -> None:
+def _print_report(context: CommandContext, plans: Sequence[ImportPlan], *, commands: bool) -> None:
     output = context.output
-    if output.form.structured:
-        output.data([_serialize_plan(plan) for plan in plans])
-    elif output.form is Format.TABULAR:
+    if output.format.is_structured:
+        output.print_data([_serialize_plan(plan) for plan in plans])
+    elif output.format is OutputFormat.TABULAR:
         columns = ("name", "action", "executions", "schedule", *(["command"] if commands else []))
-        output.rows(map(_summarize, plans), Listing((), columns), "")
+        output.print_rows(map(_summarize, plans), Listing((), columns), "")
         for plan in plans:  # the table has no column for changes, but the user must act on this kind
             for change in plan.job.changes:
                 if change.kind == "missing":
@@ -134,23 +136,23 @@ def _print_report(context: Context, plans: Sequence[Plan], *, commands: bool) ->
     else:
         shared = _find_common_changes(plans)
         for change in shared:
-            output.line(f"! all jobs: {plain(change.text)}", "yellow")
+            output.print_line(f"! all jobs: {sanitize(change.text)}", "yellow")
         for plan in plans:
             count = f"  {plan.execution_count} executions" if plan.execution_count else ""
-            shadow = "  (shadow)" if plan.shadow and plan.action.done else ""
-            output.line(plain(f"{plan.action:9} {plan.job.name}{shadow}{count}"), state_style(plan.action))
+            shadow = "  (shadow)" if plan.shadow and plan.action.is_successful else ""
+            output.print_line(sanitize(f"{plan.action:9} {plan.job.name}{shadow}{count}"), state_style(plan.action))
             if commands:
                 for line in _describe_command(plan.job.document):
-                    output.line(f"    {plain(line)}", "bold")
+                    output.print_line(f"    {sanitize(line)}", "bold")
             for text, style in _describe_differences(plan, shared):
-                output.line(f"    {plain(text)}", style)
+                output.print_line(f"    {sanitize(text)}", style)
     for plan in plans:
         for message in (plan.problem, *plan.left_out):
             if message:
                 context.warn(f"{plan.job.name}: {message}")
 
 
-def _summarize(plan: Plan) -> dict[str, Any]:
+def _summarize(plan: ImportPlan) -> dict[str, Any]:
     """Return the fields of a job's row in tabular output."""
     document = plan.job.document
     return {
@@ -162,7 +164,7 @@ def _summarize(plan: Plan) -> dict[str, Any]:
     }
 
 
-def _serialize_plan(plan: Plan) -> dict[str, Any]:
+def _serialize_plan(plan: ImportPlan) -> dict[str, Any]:
     """Return the plan as an object for JSON and YAML."""
     job, fires = plan.job, plan.fires
     return {
@@ -173,7 +175,7 @@ def _serialize_plan(plan: Plan) -> dict[str, Any]:
         "left_out": plan.left_out,
         "changes": [{"kind": change.kind.value, "text": change.text} for change in job.changes],
         "source": job.origin,
-        "place": job.place,
+        "place": job.location,
         "source_schedule": job.schedule,
         "source_fires": [*fires.source] if fires else [],
         "fires": [*fires.here] if fires else [],
@@ -194,13 +196,13 @@ def _describe_command(document: dict[str, Any]) -> list[str]:
             return [executor]
 
 
-def _find_common_changes(plans: Sequence[Plan]) -> list[ImportChange]:
+def _find_common_changes(plans: Sequence[ImportPlan]) -> list[ImportChange]:
     """Return the changes in behaviour that all enabled jobs share, so that the report can list them only once."""
     changed = [plan.job.changes for plan in plans if plan.job.document and not plan.job.document.get("disabled")]
     return [change for change in changed[0] if all(change in others for others in changed)] if len(changed) > 1 else []
 
 
-def _describe_differences(plan: Plan, shared: Sequence[ImportChange]) -> Iterator[tuple[str, str]]:
+def _describe_differences(plan: ImportPlan, shared: Sequence[ImportChange]) -> Iterator[tuple[str, str]]:
     """Yield (line, style) pairs: the job's changes in behaviour that aren't `shared`, and when it is next due."""
     yield from ((f"! {change.text}", "yellow") for change in plan.job.changes if change not in shared)
     if plan.fires is None or not (plan.fires.source or plan.fires.here):

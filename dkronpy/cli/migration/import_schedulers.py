@@ -11,19 +11,19 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.files import display_name, read_data, read_text
-from dkronpy.cli.base.output import plain
-from dkronpy.cli.base.parser import Subcommands, add_command, add_pairs, add_repeatable, pair
-from dkronpy.cli.migration.import_jobs import MORE, import_jobs
-from dkronpy.cli.record.command_line import FILES
+from dkronpy.cli.base.output import sanitize
+from dkronpy.cli.base.parser import Subcommands, add_command, add_pair_option, add_repeatable, parse_pair
+from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
+from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES
 from dkronpy.client import DEFAULT_URL
 from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
     from dkronpy.cli.migration.import_jobs import MatchJobs
-    from dkronpy.features.migration.importer.mapped import Mapped
-    from dkronpy.features.migration.sources.cron.files import Given
+    from dkronpy.features.migration.importer.imported_job import ImportedJob
+    from dkronpy.features.migration.sources.cron.files import CrontabOptions
     from dkronpy.features.migration.sources.cron.importer import Crontab
 
 _ENVIRONMENT_FILE: Final = Path("/etc/environment")
@@ -37,7 +37,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "crontab",
         import_crontab,
         "import crontabs",
-        more=f"{MORE}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
+        details=f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
         "When a crontab has changed, import it again: each line keeps its job, and\n"
         "the jobs that it no longer has are listed with the command to delete them.",
         examples=[
@@ -82,7 +82,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "systemd",
         import_systemd,
         "import systemd timers and their services",
-        more=f"{MORE}\n\nLooks for a timer's service beside the timer, and in systemd's unit directories\n"
+        details=f"{IMPORT_HELP_DETAILS}\n\nLooks for a timer's service beside the timer, and in systemd's unit directories\n"
         "of the same machine. Also finds this machine's timers by name: backup.timer.",
         examples=["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"],
     )
@@ -92,7 +92,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "kubernetes",
         import_kubernetes,
         "import Kubernetes CronJobs",
-        more=f"{MORE}\n\n- reads standard input. Objects of other kinds are left out.",
+        details=f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out.",
         examples=["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"],
     )
     kubernetes.add_argument("files", metavar="FILE", nargs="+")
@@ -108,7 +108,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "nrpe",
         import_nrpe,
         "import the checks of Nagios' NRPE",
-        more=f"{MORE}\n\nFollows the file's includes.",
+        details=f"{IMPORT_HELP_DETAILS}\n\nFollows the file's includes.",
         examples=["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"],
     )
     nrpe.add_argument("file", metavar="FILE", type=Path)
@@ -124,14 +124,14 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     commands = [crontab, systemd, kubernetes, nrpe]
     for command in commands:
         command.add_argument("--prefix", default="", metavar="TEXT", help="a prefix for the jobs' names")
-        add_pairs(command, "--tag", "run the jobs on nodes with this tag")
+        add_pair_option(command, "--tag", "run the jobs on nodes with this tag")
     return commands
 
 
 def _parse_line_name(text: str) -> tuple[int, str]:
     from dkronpy.core.values.fields import check_name
 
-    line, name = pair(text)
+    line, name = parse_pair(text)
     if not line.isdecimal():
         raise argparse.ArgumentTypeError(f"{line!r} is not the number of a line: write it like 3=backup")
     try:
@@ -140,15 +140,15 @@ def _parse_line_name(text: str) -> tuple[int, str]:
         raise argparse.ArgumentTypeError(f"{name!r} {error}") from error
 
 
-def import_crontab(context: Context, arguments: Namespace) -> Exit:
+def import_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.migration.sources.cron.files import find_crontabs
     from dkronpy.features.migration.sources.cron.importer import read_crontabs
-    from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
+    from dkronpy.features.migration.sources.cron.matching import CrontabImportScope, match_jobs
 
     if arguments.record:
         return _print_wrapped_crontab(context, arguments)
 
-    def read(_now: TimeNs) -> list[Mapped]:
+    def read(_now: TimeNs) -> list[ImportedJob]:
         options = _get_crontab_options(arguments, system=arguments.system)
         crontabs = [*find_crontabs(arguments.files, options, _read_crontab, context.warn)]
         if arguments.names and len(crontabs) > 1:
@@ -158,42 +158,44 @@ def import_crontab(context: Context, arguments: Namespace) -> Exit:
             context.warn(f"cron also sets {names} from {_ENVIRONMENT_FILE}: put what the jobs need into the crontab")
         return read_crontabs(crontabs, arguments.prefix)
 
-    origin = Origin([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
+    origin = CrontabImportScope([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
     return _import_with_tags(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
 
 
-def _get_crontab_options(arguments: Namespace, *, system: bool | None) -> Given:
-    from dkronpy.features.migration.model.move import CronKind
-    from dkronpy.features.migration.sources.cron.files import Given
+def _get_crontab_options(arguments: Namespace, *, system: bool | None) -> CrontabOptions:
+    from dkronpy.features.migration.model.migration import CronKind
+    from dkronpy.features.migration.sources.cron.files import CrontabOptions
 
-    return Given(system, arguments.user, CronKind(arguments.cron) if arguments.cron else None)
+    return CrontabOptions(system, arguments.user, CronKind(arguments.cron) if arguments.cron else None)
 
 
 def _read_crontab(name: str) -> str:
-    from dkronpy.features.migration.importer.lines import text_of
+    from dkronpy.features.migration.importer.lines import decode_source_text
 
     try:
-        return text_of(read_data(name))
+        return decode_source_text(read_data(name))
     except ValueError as error:
         raise ValueError(f"{display_name(name)}: {error}") from None
 
 
-def _apply_user_choices(context: Context, crontab: Crontab, names: dict[int, str]) -> Crontab:
+def _apply_user_choices(context: CommandContext, crontab: Crontab, names: dict[int, str]) -> Crontab:
     """Add the job names from --name to a crontab, and ask the user for its cron dialect if that is unclear and matters.
     Raises ValueError if a name is for a line without a job."""
-    from dkronpy.features.migration.model.move import CronKind
-    from dkronpy.features.migration.sources.cron.kinds import difference
-    from dkronpy.features.migration.sources.cron.lines import entries
+    from dkronpy.features.migration.model.migration import CronKind
+    from dkronpy.features.migration.sources.cron.kinds import describe_ambiguous_line
+    from dkronpy.features.migration.sources.cron.lines import parse_entries
 
     # The crontab only carries a hint on how to set the dialect if the dialect was guessed.
-    if crontab.fix and (why := difference(crontab.text)):
+    if crontab.cron_hint and (why := describe_ambiguous_line(crontab.text)):
         if answer := _ask_for_dialect(
-            f"{plain(crontab.name)}, {plain(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
+            f"{sanitize(crontab.name)}, {sanitize(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
         ):
-            crontab = crontab._replace(cron=CronKind(answer), fix="")
+            crontab = crontab._replace(cron=CronKind(answer), cron_hint="")
         else:
-            context.warn(f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.fix}")
-    if names and (lines_without_job := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
+            context.warn(f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.cron_hint}")
+    if names and (
+        lines_without_job := set(names) - {entry.number for entry in parse_entries(crontab.text, crontab.cron)}
+    ):
         raise ValueError(f"--name: {crontab.name} has no job in line {min(lines_without_job)}")
     return crontab._replace(names=names)
 
@@ -226,41 +228,41 @@ def _list_pam_variables() -> str:
     return ", ".join(name for name in names if name != "PATH" and not name.startswith("#"))
 
 
-def _print_wrapped_crontab(context: Context, arguments: Namespace) -> Exit:
+def _print_wrapped_crontab(context: CommandContext, arguments: Namespace) -> ExitCode:
     """Print a crontab with each command wrapped in `dkron record`. Lines that can't be decoded or wrapped stay as they
     are, because the output may be piped straight into `crontab -`."""
-    from dkronpy.features.migration.importer.lines import text_of
-    from dkronpy.features.migration.sources.cron.files import crontab_of
-    from dkronpy.features.migration.sources.cron.recording import recorded
+    from dkronpy.features.migration.importer.lines import decode_source_text
+    from dkronpy.features.migration.sources.cron.files import build_crontab
+    from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 
     if arguments.shadow or arguments.old_nodes:
-        raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", Exit.USAGE)
+        raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", ExitCode.USAGE)
     if len(arguments.files) > 1:
-        raise CommandError("--record prints one crontab: name one file", Exit.USAGE)
+        raise CommandError("--record prints one crontab: name one file", ExitCode.USAGE)
     name: str = arguments.files[0]
     try:
         data = read_data(name)
     except OSError as error:
-        raise CommandError(f"cannot read {name}: {error.strerror}", Exit.USAGE) from error
+        raise CommandError(f"cannot read {name}: {error.strerror}", ExitCode.USAGE) from error
     try:
-        text = text_of(data)
+        text = decode_source_text(data)
     except ValueError:
         text = data.decode(errors="surrogateescape")
     system = False if name == "-" and arguments.system is None else arguments.system  # `crontab -l` names no users
     try:
-        crontab = crontab_of(name, text, _get_crontab_options(arguments, system=system), context.warn)
+        crontab = build_crontab(name, text, _get_crontab_options(arguments, system=system), context.warn)
         crontab = _apply_user_choices(context, crontab, dict(arguments.names))
     except ValueError as error:
         context.output.write_bytes(data)  # an empty output would replace the crontab, too
-        raise CommandError(str(error), Exit.USAGE) from error
-    wrapped = recorded(crontab, arguments.prefix, _build_record_command(context, crontab))
+        raise CommandError(str(error), ExitCode.USAGE) from error
+    wrapped = wrap_crontab(crontab, arguments.prefix, _build_record_command(context, crontab))
     for note in wrapped.notes:
         context.warn(note)
     context.output.write_bytes(wrapped.text.encode(errors="surrogateescape"))
-    return Exit.OK
+    return ExitCode.OK
 
 
-def _build_record_command(context: Context, crontab: Crontab) -> str:
+def _build_record_command(context: CommandContext, crontab: Crontab) -> str:
     """Return the `dkron record` command for a crontab. It has absolute paths, because cron has a different PATH."""
     # BusyBox's cron ignores the DKRON_API_… variables in a crontab.
     text, place = (crontab.text, "the crontab") if crontab.cron == "vixie" else ("", "the environment of crond")
@@ -270,7 +272,7 @@ def _build_record_command(context: Context, crontab: Crontab) -> str:
     words = [*([str(program.absolute())] if program.is_file() else [sys.executable, "-m", "dkronpy"]), "record"]
     if context.url != DEFAULT_URL and "DKRON_API_URL" not in text:
         words += ["--api", context.url]
-    for (option, variable), file in zip(FILES.items(), context.certificates, strict=True):
+    for (option, variable), file in zip(TLS_FILE_VARIABLES.items(), context.certificates, strict=True):
         if file and variable not in text:
             words += [option, str(Path(file).absolute())]
     if context.token and "DKRON_API_TOKEN" not in text:
@@ -278,40 +280,49 @@ def _build_record_command(context: Context, crontab: Crontab) -> str:
     return shlex.join(words)
 
 
-def import_systemd(context: Context, arguments: Namespace) -> Exit:
+def import_systemd(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.migration.sources.systemd.importer import read_timers
 
     return _import_with_tags(context, arguments, lambda now: read_timers(arguments.files, arguments.prefix, now))
 
 
-def import_kubernetes(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.features.migration.sources.kubernetes.importer import manifests, read_cron_jobs, with_former_names
+def import_kubernetes(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.features.migration.sources.kubernetes.importer import (
+        keep_stored_names,
+        parse_manifests,
+        read_cron_jobs,
+    )
 
-    def read(_now: TimeNs) -> list[Mapped]:
-        documents = [found for name in arguments.files for found in manifests(read_text(name), display_name(name))]
+    def read(_now: TimeNs) -> list[ImportedJob]:
+        documents = [
+            found for name in arguments.files for found in parse_manifests(read_text(name), display_name(name))
+        ]
         return read_cron_jobs(documents, arguments.prefix, arguments.runtime, context.warn)
 
     return _import_with_tags(
-        context, arguments, read, lambda found, stored: (with_former_names(found, stored, arguments.prefix), [])
+        context, arguments, read, lambda found, stored: (keep_stored_names(found, stored, arguments.prefix), [])
     )
 
 
-def import_nrpe(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+def import_nrpe(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.features.migration.sources.nrpe import NrpeImportOptions, read_nrpe
 
-    options = Options(arguments.schedule, arguments.prefix, arguments.concurrency_group)
+    options = NrpeImportOptions(arguments.schedule, arguments.prefix, arguments.concurrency_group)
     return _import_with_tags(context, arguments, lambda _now: read_nrpe(arguments.file, options, context.warn))
 
 
 def _import_with_tags(
-    context: Context, arguments: Namespace, read: Callable[[TimeNs], list[Mapped]], match: MatchJobs | None = None
-) -> Exit:
-    from dkronpy.features.migration.importer.mapped import targeted
+    context: CommandContext,
+    arguments: Namespace,
+    read: Callable[[TimeNs], list[ImportedJob]],
+    match: MatchJobs | None = None,
+) -> ExitCode:
+    from dkronpy.features.migration.importer.imported_job import with_target_tags
 
-    def targeted_jobs(now: TimeNs) -> list[Mapped]:
+    def targeted_jobs(now: TimeNs) -> list[ImportedJob]:
         jobs = read(now)
         if not jobs:
             raise ValueError("no jobs found")
-        return [targeted(job, dict(arguments.tag)) for job in jobs]
+        return [with_target_tags(job, dict(arguments.tag)) for job in jobs]
 
     return import_jobs(context, arguments, targeted_jobs, match)

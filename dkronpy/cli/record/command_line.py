@@ -6,18 +6,18 @@ TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-FILES = {
+TLS_FILE_VARIABLES = {
     "--ca-file": "DKRON_API_CA_FILE",
     "--cert-file": "DKRON_API_CERT_FILE",
     "--key-file": "DKRON_API_KEY_FILE",
 }
 """The options for TLS with the server, with their environment variables."""
-OPTIONS = ("--api", *FILES, "--schedule", "--timezone", "--grace")
+VALUE_OPTIONS = ("--api", *TLS_FILE_VARIABLES, "--schedule", "--timezone", "--grace")
 _JOB_NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789_-")
 _MAX_JOB_NAME_CHARS = 64
 
 
-class Wanted:
+class RecordArguments:
     """A command to run, and the job that it belongs to. The keys of `options` lack the dashes."""
 
     def __init__(self, job: str, options: dict[str, str], command: list[str]) -> None:
@@ -26,7 +26,7 @@ class Wanted:
         self.command = command
 
 
-def parse(arguments: Sequence[str]) -> Wanted | None:
+def parse_record_arguments(arguments: Sequence[str]) -> RecordArguments | None:
     """Parse `record [OPTIONS] JOB [--] COMMAND…`. Return None for anything else, which argparse then handles."""
     options: dict[str, str] = {}
     words: list[str] = []
@@ -38,10 +38,14 @@ def parse(arguments: Sequence[str]) -> Wanted | None:
         if len(words) == 2 and (word == "--" or not word.startswith("-")):
             command = remaining if word == "--" else [word, *remaining]
             valid = command and len(words[1]) <= _MAX_JOB_NAME_CHARS and _JOB_NAME_CHARACTERS.issuperset(words[1])
-            return Wanted(words[1], options, command) if valid else None
+            return RecordArguments(words[1], options, command) if valid else None
         if not word.startswith("-"):
             words.append(word)
-        elif option in OPTIONS and (equals or remaining) and (words or option == "--api" or option in FILES):
+        elif (
+            option in VALUE_OPTIONS
+            and (equals or remaining)
+            and (words or option == "--api" or option in TLS_FILE_VARIABLES)
+        ):
             # Before the word `record`, only the global options are allowed.
             options[option[2:]] = value if equals else remaining.pop(0)
         else:

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.cli.record.spool import LOCK
+from dkronpy.cli.record.spool import LOCK_DESCRIPTOR
 from dkronpy.client import DEFAULT_URL, Client, ClientError, Conflict, NotFound, Refused
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 from dkronpy.runner.spool import read_output
 from dkronpy.util.backoff import Backoff
@@ -57,7 +57,7 @@ class SpooledRun:
     command: str
     running: bool
     announced: bool = False
-    offset: int = 0
+    output_offset: int = 0
     failures: int = 0
 
     @property
@@ -72,22 +72,27 @@ class SpooledRun:
     def server(self) -> str:
         return self.fields["api"] or DEFAULT_URL
 
-    def start(self) -> dict[str, Any]:
+    def build_start_report(self) -> dict[str, Any]:
         return {
             "host": self.fields["host"],
-            "started_at": rfc3339(int(self.fields["started"])),
+            "started_at": format_rfc3339(int(self.fields["started"])),
             "command": self.command[:1000],
-            "now": rfc3339(time.time_ns()),
+            "now": format_rfc3339(time.time_ns()),
         }
 
-    def end(self) -> dict[str, Any]:
+    def build_end_report(self) -> dict[str, Any]:
         if "ended" not in self.fields:
             last = max(int(self.fields["started"]), self.path.stat().st_mtime_ns)
             error = "dkron record was killed, or the machine stopped, so it is unknown how the command ended"
-            return {**self.start(), "finished_at": rfc3339(last), "error": error, "output_size": self.offset}
+            return {
+                **self.build_start_report(),
+                "finished_at": format_rfc3339(last),
+                "error": error,
+                "output_size": self.output_offset,
+            }
         return {
-            **self.start(),
-            "finished_at": rfc3339(int(self.fields["finished"])),
+            **self.build_start_report(),
+            "finished_at": format_rfc3339(int(self.fields["finished"])),
             "exit_code": int(self.fields["exit_code"]),
             "error": self.fields["error"],
             "output_size": int(self.fields["size"]),
@@ -101,24 +106,24 @@ class SpooledRun:
 
 
 @dataclass
-class Server:
+class DeliveryTarget:
     """A server, and when to try it again."""
 
     client: Client
-    access: dict[str, str]
+    credentials: dict[str, str]
     """The token, and the files for TLS."""
-    newest: str = ""
+    newest_run_id: str = ""
     is_failing: bool = False
     next_try: float = 0.0
     backoff: Backoff = dataclasses.field(default_factory=lambda: Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS))
 
-    def failed(self, error: ClientError) -> None:
+    def record_failure(self, error: ClientError) -> None:
         if not self.is_failing:
             log.warning("%s: %s. Trying again until it works", self.client.url, error)
         self.is_failing = True
         self.next_try = time.monotonic() + self.backoff.next_delay()
 
-    def worked(self) -> None:
+    def record_success(self) -> None:
         if self.is_failing:
             log.warning("%s works again", self.client.url)
         self.is_failing = False
@@ -132,7 +137,7 @@ class Deliverer:
     def __init__(self, spool: Path) -> None:
         self._spool = spool
         self._runs: dict[str, SpooledRun] = {}
-        self._servers: dict[str, Server] = {}
+        self._servers: dict[str, DeliveryTarget] = {}
 
     def deliver(self) -> bool:
         """Send all runs until the spool is empty. If SIGTERM arrives, make a last attempt and return False."""
@@ -156,7 +161,11 @@ class Deliverer:
             run = _read_run(path)
             if run is not None and self._connect(run):
                 if (known := self._runs.get(path.name)) is not None:
-                    run.announced, run.offset, run.failures = known.announced, known.offset, known.failures
+                    run.announced, run.output_offset, run.failures = (
+                        known.announced,
+                        known.output_offset,
+                        known.failures,
+                    )
                 runs[path.name] = run
         self._runs = runs
         return bool(runs)
@@ -166,15 +175,15 @@ class Deliverer:
         credentials of the newest run are used, because the user may have corrected them."""
         server = self._servers.get(run.server)
         access = {name.replace("-", "_"): run.fields.get(name, "") for name in _CREDENTIAL_FIELDS}
-        if server is None or run.path.name > server.newest:
-            if server is None or access != server.access:
+        if server is None or run.path.name > server.newest_run_id:
+            if server is None or access != server.credentials:
                 try:
-                    server = Server(Client(run.server, timeout=_REQUEST_TIMEOUT_SECONDS, **access), access)
+                    server = DeliveryTarget(Client(run.server, timeout=_REQUEST_TIMEOUT_SECONDS, **access), access)
                 except ValueError as error:
                     _drop(run, error)
                     return False
                 self._servers[run.server] = server
-            server.newest = run.path.name
+            server.newest_run_id = run.path.name
             server.next_try = 0  # whoever has just recorded a run may be waiting to see it
         return True
 
@@ -246,29 +255,29 @@ def _read_run(path: Path) -> SpooledRun | None:
     return SpooledRun(path, fields, shlex.join(value for name, value in pairs if name == "word"), running)
 
 
-def _send_run(run: SpooledRun, server: Server) -> None:
+def _send_run(run: SpooledRun, server: DeliveryTarget) -> None:
     """Send the parts of a run that the server lacks, and delete the run from the spool once it is complete."""
     try:
         if not run.announced:
             _prepare_job(server.client, run)
-            server.client.put_record(run.job, run.path.name, run.start())
+            server.client.put_record(run.job, run.path.name, run.build_start_report())
             run.announced = True
         for _ in range(_MAX_CHUNKS_PER_TURN if run.running else sys.maxsize):
-            start, data = read_output(run.output, run.offset, _CHUNK_BYTES)
+            start, data = read_output(run.output, run.output_offset, _CHUNK_BYTES)
             if not data:
                 break
             server.client.put_record_output(run.job, run.path.name, start, data)
-            run.offset = start + len(data)
+            run.output_offset = start + len(data)
         if not run.running:
-            server.client.put_record(run.job, run.path.name, run.end())
+            server.client.put_record(run.job, run.path.name, run.build_end_report())
             run.delete()
-        server.worked()
+        server.record_success()
     except ClientError as error:
         if isinstance(error, Refused) and error.status in _PERMANENT_ERROR_STATUSES:
             _drop(run, error)
         else:
             run.failures += 1
-            server.failed(error)
+            server.record_failure(error)
     except OSError as error:
         _drop(run, error)
 
@@ -324,7 +333,7 @@ def _get_machine_zone() -> str:
 
 
 def _drop(run: SpooledRun, reason: object) -> None:
-    log.error("dropped a run of %s at %s: %s", run.job, rfc3339(int(run.fields["started"])), reason)
+    log.error("dropped a run of %s at %s: %s", run.job, format_rfc3339(int(run.fields["started"])), reason)
     run.delete()
 
 
@@ -343,7 +352,7 @@ def main(spool: Path) -> None:
         os.ftruncate(2, 0)
     logging.basicConfig(format="%(asctime)s %(message)s")
     while Deliverer(spool).deliver():
-        fcntl.flock(LOCK, fcntl.LOCK_UN)
+        fcntl.flock(LOCK_DESCRIPTOR, fcntl.LOCK_UN)
         # A recorder that found the spool locked has started no deliverer, so look again after unlocking.
-        if not any((spool / "runs").glob("*")) or not _try_lock(LOCK, fcntl.LOCK_EX):
+        if not any((spool / "runs").glob("*")) or not _try_lock(LOCK_DESCRIPTOR, fcntl.LOCK_EX):
             return

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.parser import Subcommands, add_command
-from dkronpy.cli.record.command_line import OPTIONS, Wanted
+from dkronpy.cli.record.command_line import VALUE_OPTIONS, RecordArguments
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -15,7 +15,7 @@ def add_commands(commands: Subcommands) -> None:
         "record",
         record_command,
         "run a command here and record it like a run of the cluster",
-        more="""\
+        details="""\
 The command runs also if no server can be reached: its result is delivered later.
 Output and exit code are those of the command. A job that doesn't exist is
 created. See docs/elsewhere.md.""",
@@ -31,12 +31,14 @@ created. See docs/elsewhere.md.""",
     record.add_argument("--grace", metavar="DURATION", help="how late a run may start (default: 1m)")
 
 
-def record_command(_context: Context, arguments: argparse.Namespace) -> int:
+def record_command(_context: CommandContext, arguments: argparse.Namespace) -> int:
     """Handle the command lines that the fast parser in `command_line.py` rejects, such as a non-ASCII job name."""
-    from dkronpy.cli.record.recorder import record
+    from dkronpy.cli.record.recorder import run_and_record
 
-    options = {option[2:]: getattr(arguments, option[2:].replace("-", "_"), None) for option in OPTIONS}
-    return record(Wanted(arguments.job, {name: value for name, value in options.items() if value}, arguments.command))
+    options = {option[2:]: getattr(arguments, option[2:].replace("-", "_"), None) for option in VALUE_OPTIONS}
+    return run_and_record(
+        RecordArguments(arguments.job, {name: value for name, value in options.items() if value}, arguments.command)
+    )
 
 
 def _parse_job_name(text: str) -> str:

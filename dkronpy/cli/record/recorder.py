@@ -9,16 +9,16 @@ import errno
 import os
 import select
 
-from dkronpy.cli.record.spool import PAUSE, Recording
-from dkronpy.runner.system.measured import measured
+from dkronpy.cli.record.spool import FLUSH_INTERVAL_SECONDS, SpoolWriter
+from dkronpy.runner.system.usage import measure_usage
 
 TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from resource import struct_rusage
 
-    from dkronpy.cli.record.command_line import Wanted
-    from dkronpy.cli.record.spool import Tail
-    from dkronpy.cli.record.terminal import Terminal
+    from dkronpy.cli.record.command_line import RecordArguments
+    from dkronpy.cli.record.spool import OutputTailWriter
+    from dkronpy.cli.record.terminal import PseudoTerminal
 
 # ---- Passes on what the command writes to standard output and standard error, and records it.
 
@@ -26,27 +26,27 @@ _PIPE_CAPACITY_BYTES = 1 << 16
 _DEV_NULL_DEVICE = os.makedev(1, 3)
 
 
-class CommandOutput:
+class OutputRelay:
     """Copies an output stream of the command, in a thread, to this process's own stream and to the spool (`tail`).
 
     `targets` are the command's descriptors that are relayed: 1, 2 or both. The command writes to a pipe, or to a
     pseudo-terminal if the original stream is a terminal."""
 
-    def __init__(self, targets: tuple[int, ...], tail: Tail | None, exit_pipe: int) -> None:
+    def __init__(self, targets: tuple[int, ...], tail: OutputTailWriter | None, exit_pipe: int) -> None:
         """Start the thread. `exit_pipe` becomes readable when the command has exited. Raises OSError and
         RuntimeError."""
         self.targets = targets
-        self.open = True
+        self.has_writers = True
         self._target = targets[0]
         self._tail = tail
-        self.terminal: Terminal | None = None
+        self.terminal: PseudoTerminal | None = None
         if os.isatty(self._target):
-            from dkronpy.cli.record.terminal import Terminal
+            from dkronpy.cli.record.terminal import PseudoTerminal
 
-            self.terminal = Terminal(self._target)
-            self._read_end, self.entrance = self.terminal.source, self.terminal.entrance
+            self.terminal = PseudoTerminal(self._target)
+            self._read_end, self.write_end = self.terminal.read_end, self.terminal.write_end
         else:
-            self._read_end, self.entrance = os.pipe()
+            self._read_end, self.write_end = os.pipe()
         self._done = _thread.allocate_lock()
         self._done.acquire()
         _thread.start_new_thread(self._relay, (exit_pipe,))
@@ -57,7 +57,7 @@ class CommandOutput:
         A background process of the command may still write. `cat` then takes over, so that the caller gets the exit
         code at once."""
         self._done.acquire()
-        if self.open:
+        if self.has_writers:
             null = os.open(os.devnull, os.O_RDWR)
             pairs = ((self._read_end, 0), (self._target, 1), (null, 2))
             actions = [(os.POSIX_SPAWN_DUP2, *pair) for pair in pairs]
@@ -78,7 +78,7 @@ class CommandOutput:
             while remaining > 0:
                 ready = {descriptor for descriptor, _ in events.poll(timeout_ms)}
                 if self.terminal:
-                    self.terminal.share_modes()
+                    self.terminal.forward_input_modes()
                 if not ready:
                     timeout_ms = None
                     if self._tail:
@@ -87,11 +87,11 @@ class CommandOutput:
                 if self._read_end not in ready:
                     return
                 data = _read(self._read_end)
-                if not data or not write(self._target, data):
+                if not data or not write_all(self._target, data):
                     os.close(self._read_end)  # passes a broken pipe on to the command
-                    self.open = False
+                    self.has_writers = False
                     return
-                timeout_ms = PAUSE * 1000
+                timeout_ms = FLUSH_INTERVAL_SECONDS * 1000
                 if self._tail:
                     self._tail.add(data)
                 if exit_pipe in ready:
@@ -100,7 +100,7 @@ class CommandOutput:
             self._done.release()
 
 
-def recorded_outputs(tail: Tail | None, exit_pipe: int) -> list[CommandOutput]:
+def start_output_relays(tail: OutputTailWriter | None, exit_pipe: int) -> list[OutputRelay]:
     """Start a relay for each stream to record. Standard output that is redirected to a file of its own counts as data,
     such as a database dump, and is not recorded. If it shares a file with standard error, it counts as a log."""
     out, error = os.fstat(1), os.fstat(2)
@@ -108,10 +108,10 @@ def recorded_outputs(tail: Tail | None, exit_pipe: int) -> list[CommandOutput]:
         target_groups = [(1, 2)]
     else:
         target_groups = [(1,), (2,)] if _is_log_destination(out) else [(2,)]
-    outputs: list[CommandOutput] = []
+    outputs: list[OutputRelay] = []
     for targets in target_groups:
         try:
-            outputs.append(CommandOutput(targets, tail, exit_pipe))
+            outputs.append(OutputRelay(targets, tail, exit_pipe))
         except (OSError, RuntimeError):
             pass  # too many files, terminals or threads: the command writes there directly
     return outputs
@@ -132,7 +132,7 @@ def _read(source: int) -> bytes:
         return b""  # no process has the terminal open any more
 
 
-def write(target: int, data: bytes) -> bool:
+def write_all(target: int, data: bytes) -> bool:
     """Write everything. Returns False if there is no reader any more."""
     remaining = memoryview(data)
     while remaining:
@@ -168,7 +168,7 @@ _EXIT_NOT_EXECUTABLE = 126
 _EXIT_NOT_FOUND = 127
 
 
-def record(arguments: Wanted) -> int:
+def run_and_record(arguments: RecordArguments) -> int:
     """Run the command. Return its exit code, or 128 plus the number of the signal that ended it."""
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
     # If the caller ignores SIGCHLD, the kernel would discard the command's exit status.
@@ -178,25 +178,25 @@ def record(arguments: Wanted) -> int:
             pass  # fill closed standard streams, so that no other file gets their descriptors
     except OSError:
         pass
-    recording = Recording(arguments)
-    outputs: list[CommandOutput] = []
+    recording = SpoolWriter(arguments)
+    outputs: list[OutputRelay] = []
     exit_writer = -1
     try:
         exit_pipe, exit_writer = os.pipe()
-        outputs = recorded_outputs(recording.output, exit_pipe)
+        outputs = start_output_relays(recording.output, exit_pipe)
     except OSError:
         pass  # too many open files
     try:
         process = _start(arguments.command, outputs, mask)
     except OSError as problem:
         error = f"cannot run {arguments.command[0]}: {problem.strerror}"
-        write(2, os.fsencode(f"dkron: {error}\n"))
+        write_all(2, os.fsencode(f"dkron: {error}\n"))
         code = _EXIT_NOT_FOUND if isinstance(problem, FileNotFoundError) else _EXIT_NOT_EXECUTABLE
-        recording.end(code, error)
-        recording.deliver()
+        recording.write_result(code, error)
+        recording.start_deliverers()
         return code
     for output in outputs:
-        os.close(output.entrance)
+        os.close(output.write_end)
     status, usage = _wait(process, outputs, recording)
     result = os.waitstatus_to_exitcode(status)
     if exit_writer >= 0:
@@ -204,8 +204,8 @@ def record(arguments: Wanted) -> int:
     for output in outputs:
         output.finish()
     code = result if result >= 0 else 128 - result
-    recording.end(code, usage=measured(usage))
-    recording.deliver()
+    recording.write_result(code, usage=measure_usage(usage))
+    recording.start_deliverers()
     if result == -signal.SIGINT:  # Ctrl-C ends the loop of a shell only if its command dies of it
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
@@ -213,9 +213,9 @@ def record(arguments: Wanted) -> int:
     return code
 
 
-def _start(command: list[str], outputs: list[CommandOutput], mask: set[int]) -> int:
+def _start(command: list[str], outputs: list[OutputRelay], mask: set[int]) -> int:
     """Start the command and return its process id. Raises OSError."""
-    actions = [(os.POSIX_SPAWN_DUP2, output.entrance, target) for output in outputs for target in output.targets]
+    actions = [(os.POSIX_SPAWN_DUP2, output.write_end, target) for output in outputs for target in output.targets]
     ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # Python ignores these, and the command must not inherit that
     environment = _get_caller_environment()
     try:
@@ -244,13 +244,13 @@ def _get_caller_environment() -> dict[str, str]:
     return environment
 
 
-def _wait(process: int, outputs: list[CommandOutput], recording: Recording) -> tuple[int, struct_rusage]:
+def _wait(process: int, outputs: list[OutputRelay], recording: SpoolWriter) -> tuple[int, struct_rusage]:
     """Wait for the command, and forward signals to it. Return its wait status and resource usage."""
     timeout_seconds = _FIRST_DELIVERY_SECONDS
     while True:
         event = signal.sigtimedwait(_HANDLED_SIGNALS, timeout_seconds)
         if event is None:
-            recording.deliver()
+            recording.start_deliverers()
             timeout_seconds = _DELIVERER_CHECK_SECONDS
         elif event.si_signo == signal.SIGCHLD:
             ended, status, usage = os.wait4(process, os.WNOHANG)

@@ -10,26 +10,26 @@ import os
 import sys
 import time
 
-from dkronpy.cli.record.command_line import FILES
+from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES
 from dkronpy.runner.system.libc import spawn_in_session
 
 TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from dkronpy.cli.record.command_line import Wanted
+    from dkronpy.cli.record.command_line import RecordArguments
     from dkronpy.core.values.units import DurationNs
 
 # ---- Writes the end of a run's output to the spool.
 
-CAP = 1 << 20
+OUTPUT_TAIL_BYTES = 1 << 20
 """The spool keeps at least this many bytes of a longer output."""
-PAUSE = 0.25
+FLUSH_INTERVAL_SECONDS = 0.25
 """Output is buffered for this long, so that the disk never slows a command down. Bytes that drop out of the tail in the
 meantime are never written."""
 
 
-class Tail:
+class OutputTailWriter:
     """Keeps the end of one run's output in at most two files, each named after the offset of its first byte, as in
     `dkronpy.runner.spool`. Bytes that can't be written are lost."""
 
@@ -51,9 +51,9 @@ class Tail:
             self.size += len(data)
             self._buffer.append(data)
             self._buffer_size += len(data)
-            while self._buffer_size - len(self._buffer[0]) >= CAP:
+            while self._buffer_size - len(self._buffer[0]) >= OUTPUT_TAIL_BYTES:
                 self._buffer_size -= len(self._buffer.pop(0))
-            if time.monotonic() - self._last_write_seconds >= PAUSE:
+            if time.monotonic() - self._last_write_seconds >= FLUSH_INTERVAL_SECONDS:
                 self._write()
 
     def flush(self) -> None:
@@ -69,7 +69,7 @@ class Tail:
         written = 0
         try:
             # A file holds consecutive bytes, so a gap in the output needs a new file.
-            if self._file < 0 or start != self._next_offset or start - self._file_offsets[-1] >= CAP:
+            if self._file < 0 or start != self._next_offset or start - self._file_offsets[-1] >= OUTPUT_TAIL_BYTES:
                 self._open(start)
             written = os.write(self._file, data)
         except OSError:
@@ -98,11 +98,11 @@ class Tail:
 # A user has up to three spools. Each is used if the ones before it are not writable.
 
 _IMPORT_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(__file__))))
-LOCK = 3
+LOCK_DESCRIPTOR = 3
 """The descriptor on which a deliverer gets the lock of its spool."""
 
 
-def spools() -> Iterator[str]:
+def list_spool_directories() -> Iterator[str]:
     """Yield this user's possible spools in order of preference. /var/tmp and /dev/shm are fallbacks for a home
     directory that belongs to another user, or whose disk is full."""
     user = os.geteuid()
@@ -116,10 +116,10 @@ def spools() -> Iterator[str]:
     yield f"/dev/shm/dkron-record-{user}"
 
 
-class Recording:
+class SpoolWriter:
     """Writes one run to a spool, and ignores write errors. `output` is None if no spool is writable."""
 
-    def __init__(self, arguments: Wanted) -> None:
+    def __init__(self, arguments: RecordArguments) -> None:
         self._started, self._started_monotonic = time.time_ns(), time.monotonic_ns()
         self._id = f"{self._started}-{os.urandom(4).hex()}"
         api, token = (os.environ.get(f"DKRON_API_{name}", "") for name in ("URL", "TOKEN"))
@@ -129,9 +129,9 @@ class Recording:
         text = "\0".join(f"{name}={value}" for name, value in fields.items())
         text += "".join(f"\0word={word}" for word in arguments.command)
         self._run_file, self._spool = _create_run_file(self._id, os.fsencode(text))
-        self.output = Tail(f"{self._spool}/output/{self._id}") if self._spool else None
+        self.output = OutputTailWriter(f"{self._spool}/output/{self._id}") if self._spool else None
 
-    def end(self, exit_code: int, error: str = "", usage: tuple[DurationNs, int | None] | None = None) -> None:
+    def write_result(self, exit_code: int, error: str = "", usage: tuple[DurationNs, int | None] | None = None) -> None:
         """Write the result. `usage` is the command's processor time and peak memory (bytes), if known."""
         if self.output is None:
             return
@@ -149,9 +149,9 @@ class Recording:
             pass  # the deliverer reports the run as lost
         os.close(self._run_file)
 
-    def deliver(self) -> None:
+    def start_deliverers(self) -> None:
         """Start a deliverer for each of the user's spools that has runs and no deliverer."""
-        for spool in spools():
+        for spool in list_spool_directories():
             try:
                 if spool == self._spool or (_is_private(spool) and os.listdir(f"{spool}/runs")):
                     _start_deliverer(spool)
@@ -164,7 +164,7 @@ def _resolve_tls_files(options: dict[str, str]) -> dict[str, str]:
     deliverer has another working directory."""
 
     def look_up(name: str) -> str:
-        return options.get(name) or os.environ.get(FILES[f"--{name}"], "")
+        return options.get(name) or os.environ.get(TLS_FILE_VARIABLES[f"--{name}"], "")
 
     certificate = look_up("cert-file")
     # A certificate from an option must not be paired with a key from the environment.
@@ -183,7 +183,7 @@ def _is_private(spool: str) -> bool:
 def _create_run_file(id: str, text: bytes) -> tuple[int, str]:
     """Create the file of a run in the first spool that can hold it. Returns (its descriptor, the spool); (-1, "") if
     there is none."""
-    for spool in spools():
+    for spool in list_spool_directories():
         path = f"{spool}/runs/{id}"
         try:
             os.makedirs(spool, 0o700, exist_ok=True)
@@ -211,10 +211,12 @@ def _start_deliverer(spool: str) -> None:
             (os.POSIX_SPAWN_DUP2, null, 0),
             (os.POSIX_SPAWN_DUP2, null, 1),
             (os.POSIX_SPAWN_OPEN, 2, f"{spool}/log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600),
-            (os.POSIX_SPAWN_DUP2, lock, LOCK),
+            (os.POSIX_SPAWN_DUP2, lock, LOCK_DESCRIPTOR),
         ]
         # Close inherited descriptors. The deliverer would otherwise keep, for example, the lock of `flock` held.
-        closed = [(os.POSIX_SPAWN_CLOSE, other) for other in range(LOCK + 1, min(os.sysconf("SC_OPEN_MAX"), 256))]
+        closed = [
+            (os.POSIX_SPAWN_CLOSE, other) for other in range(LOCK_DESCRIPTOR + 1, min(os.sysconf("SC_OPEN_MAX"), 256))
+        ]
         os.chdir(_IMPORT_ROOT)  # makes Python find the same release
         spawn_in_session(
             sys.executable,

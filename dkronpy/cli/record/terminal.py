@@ -15,7 +15,7 @@ _LOCAL_FLAGS = 3
 _CONTROL_KEYS = 6
 
 
-class Terminal:
+class PseudoTerminal:
     """Imitates the user's real terminal for the command's output. The command still reads from the real terminal.
 
     What the command writes to `write_end` can be read from `read_end`."""
@@ -23,12 +23,12 @@ class Terminal:
     def __init__(self, real_terminal: int) -> None:
         """Raises OSError."""
         self._real_terminal = real_terminal
-        self.source, self.entrance = os.openpty()
+        self.read_end, self.write_end = os.openpty()
         try:
             modes = termios.tcgetattr(real_terminal)
             modes[_OUTPUT_FLAGS] &= ~termios.OPOST  # only the real terminal may convert line endings
-            termios.tcsetattr(self.entrance, termios.TCSANOW, modes)
-            self._modes = termios.tcgetattr(self.source)
+            termios.tcsetattr(self.write_end, termios.TCSANOW, modes)
+            self._modes = termios.tcgetattr(self.read_end)
         except termios.error as error:
             raise OSError(*error.args) from error
         self.resize()
@@ -36,12 +36,12 @@ class Terminal:
     def resize(self) -> None:
         """Copy the window size from the real terminal."""
         size = fcntl.ioctl(self._real_terminal, termios.TIOCGWINSZ, _WINDOW_SIZE_BUFFER)
-        fcntl.ioctl(self.source, termios.TIOCSWINSZ, size)
+        fcntl.ioctl(self.read_end, termios.TIOCSWINSZ, size)
 
-    def share_modes(self) -> None:
+    def forward_input_modes(self) -> None:
         """If the command has changed how keys are read, as editors do, apply the change to the real terminal."""
         try:
-            modes = termios.tcgetattr(self.source)
+            modes = termios.tcgetattr(self.read_end)
             if modes != self._modes:
                 real_modes = termios.tcgetattr(self._real_terminal)
                 for index in (_INPUT_FLAGS, _LOCAL_FLAGS, _CONTROL_KEYS):

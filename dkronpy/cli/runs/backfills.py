@@ -6,10 +6,10 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Format, Listing, pluralize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count, when
-from dkronpy.cli.base.terminal import show_relative, show_time
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count, parse_time
+from dkronpy.cli.base.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Backfill, BackfillAnswer
@@ -22,7 +22,7 @@ def add_commands_to(group: Subcommands) -> None:
     command = add_command(
         group,
         "backfill",
-        ask,
+        start_backfill,
         "run past fires of a job, by its current schedule",
         examples=[
             "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
@@ -33,19 +33,23 @@ def add_commands_to(group: Subcommands) -> None:
     command.add_argument(
         "--from",
         dest="start",
-        type=when,
+        type=parse_time,
         required=True,
         metavar="TIME",
         help="first time: RFC 3339, local time, or 7d for a week ago",
     )
-    command.add_argument("--to", dest="end", type=when, metavar="TIME", help="last time, inclusive (default: now)")
+    command.add_argument(
+        "--to", dest="end", type=parse_time, metavar="TIME", help="last time, inclusive (default: now)"
+    )
     command.add_argument(
         "--policy",
         choices=["missing", "failed", "all"],
         default="missing",
         help="missing: fires that did not run (default); failed: also fires whose run failed; all: every fire",
     )
-    command.add_argument("--parallel", type=count, default=1, metavar="N", help="how many runs at a time (default: 1)")
+    command.add_argument(
+        "--parallel", type=parse_count, default=1, metavar="N", help="how many runs at a time (default: 1)"
+    )
     command.add_argument("--dry-run", action="store_true", help="only list the fires that would run")
 
 
@@ -56,7 +60,7 @@ def add_commands(commands: Subcommands) -> None:
     cancel.add_argument("name", metavar="JOB")
 
 
-def ask(context: Context, arguments: Namespace) -> None:
+def start_backfill(context: CommandContext, arguments: Namespace) -> None:
     request = {
         "from": arguments.start,
         "policy": arguments.policy,
@@ -65,10 +69,10 @@ def ask(context: Context, arguments: Namespace) -> None:
         **({"dry_run": True} if arguments.dry_run else {}),
     }
     response = context.client.ask_backfill(arguments.name, request)
-    if context.output.form is Format.TABULAR:
-        context.output.rows(({"fire": fire} for fire in response["fires"]), Listing((), ("fire",)), "")
+    if context.output.format is OutputFormat.TABULAR:
+        context.output.print_rows(({"fire": fire} for fire in response["fires"]), Listing((), ("fire",)), "")
     else:
-        context.output.done(response, _summarize(arguments.name, response, dry=arguments.dry_run))
+        context.output.print_result(response, _summarize(arguments.name, response, dry=arguments.dry_run))
 
 
 def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
@@ -78,24 +82,24 @@ def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
         return "\n".join([f"No fires of {name} to run.", *left_out])
     head = f"{pluralize(len(fires), 'fire')} of {name} {'would' if dry else 'will'} run"
     if not dry:
-        return "\n".join([f"{head}, from {show_time(fires[0])} to {show_time(fires[-1])}.", *left_out])
+        return "\n".join([f"{head}, from {format_time(fires[0])} to {format_time(fires[-1])}.", *left_out])
     omitted = len(fires) - _MAX_LISTED_FIRES
-    more = [f"  and {omitted} more, to {show_time(fires[-1])}"] if omitted > 0 else []
-    return "\n".join([f"{head}:", *(f"  {show_time(fire)}" for fire in fires[:_MAX_LISTED_FIRES]), *more, *left_out])
+    more = [f"  and {omitted} more, to {format_time(fires[-1])}"] if omitted > 0 else []
+    return "\n".join([f"{head}:", *(f"  {format_time(fire)}" for fire in fires[:_MAX_LISTED_FIRES]), *more, *left_out])
 
 
-def backfill_listing(now: datetime) -> Listing:
+def build_backfill_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", "job_name", whole=True),
+            Column("JOB", "job_name", keep_whole=True),
             Column("STATE", "state", style=state_style),
             Column("STARTED", lambda backfill: f"{backfill['started']} of {backfill['total']}"),
-            Column("IN FLIGHT", lambda backfill: str(backfill["in_flight"] or ""), rank=1, right=True),
-            Column("FROM", lambda backfill: show_time(backfill["from"]), rank=2),
-            Column("TO", lambda backfill: show_time(backfill["to"]), rank=2),
-            Column("POLICY", "policy", rank=3),
-            Column("ASKED", lambda backfill: show_relative(backfill["asked_at"], now), rank=4),
-            Column("BY", "asked_by", rank=5),
+            Column("IN FLIGHT", lambda backfill: str(backfill["in_flight"] or ""), drop_rank=1, align_right=True),
+            Column("FROM", lambda backfill: format_time(backfill["from"]), drop_rank=2),
+            Column("TO", lambda backfill: format_time(backfill["to"]), drop_rank=2),
+            Column("POLICY", "policy", drop_rank=3),
+            Column("ASKED", lambda backfill: format_relative(backfill["asked_at"], now), drop_rank=4),
+            Column("BY", "asked_by", drop_rank=5),
         ),
         (
             *("job_name", "state", "total", "started", "in_flight"),
@@ -104,12 +108,14 @@ def backfill_listing(now: datetime) -> Listing:
     )
 
 
-def list_backfills(context: Context, _arguments: Namespace) -> None:
-    context.output.rows(context.client.backfills(), backfill_listing(context.now), "No backfills.")
+def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
+    context.output.print_rows(context.client.backfills(), build_backfill_listing(context.now), "No backfills.")
 
 
-def cancel_backfill(context: Context, arguments: Namespace) -> None:
+def cancel_backfill(context: CommandContext, arguments: Namespace) -> None:
     backfill: Backfill = context.client.cancel_backfill(arguments.name)
     remaining = backfill["total"] - backfill["started"]
     in_flight = f"{backfill['in_flight']} runs are still in flight"
-    context.output.done(backfill, f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}.")
+    context.output.print_result(
+        backfill, f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}."
+    )

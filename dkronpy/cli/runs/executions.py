@@ -11,21 +11,36 @@ from heapq import merge
 from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Field, Listing, cell, pairs, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, add_repeatable, count, when
-from dkronpy.cli.base.terminal import show_elapsed, show_time
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Detail, Listing, format_cell, format_pairs, state_style
+from dkronpy.cli.base.parser import (
+    Subcommands,
+    add_command,
+    add_group,
+    add_pair_option,
+    add_repeatable,
+    parse_count,
+    parse_time,
+)
+from dkronpy.cli.base.terminal import format_elapsed, format_time
 from dkronpy.cli.runs import stats
-from dkronpy.cli.runs.logs import OPEN, follow, follow_all, newest, note_execution, print_output
-from dkronpy.core.values.units import show_span
+from dkronpy.cli.runs.logs import (
+    ACTIVE_STATES,
+    announce_execution,
+    fetch_newest_execution,
+    follow_all,
+    follow_output,
+    print_output,
+)
+from dkronpy.core.values.units import format_approximate_duration
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
-FINAL: Final = ("success", "failed", "timed_out", "killed", "lost", "skipped", "missed")
+FINAL_STATES: Final = ("success", "failed", "timed_out", "killed", "lost", "skipped", "missed")
 _FILTER_OPTIONS: Final = ("status", "node", "group", "since", "until", "exit_code", "trigger", "late")
 """Options that the API takes as parameters of the same name."""
-STATES: Final = (*OPEN, *FINAL)
+ALL_STATES: Final = (*ACTIVE_STATES, *FINAL_STATES)
 _UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 """Runs imported from the scheduler dsari have UUIDs. A UUID may begin with digits, and must not be taken for a
 group."""
@@ -47,9 +62,11 @@ def add_commands(commands: Subcommands) -> None:
         ],
     )
     add_repeatable(listing, "--job", "JOB", "only executions of this job", default=[])
-    listing.add_argument("--status", metavar="STATE,…", type=states, help=f"only in these states: {', '.join(STATES)}")
+    listing.add_argument(
+        "--status", metavar="STATE,…", type=parse_states, help=f"only in these states: {', '.join(ALL_STATES)}"
+    )
     listing.add_argument("--node", metavar="NODE", help="only on this node")
-    listing.add_argument("--group", metavar="RUN", type=count, help="only of the run with this group number")
+    listing.add_argument("--group", metavar="RUN", type=parse_count, help="only of the run with this group number")
     add_repeatable(
         listing,
         "--run",
@@ -61,10 +78,10 @@ def add_commands(commands: Subcommands) -> None:
     listing.add_argument(
         "--since",
         metavar="TIME",
-        type=when,
+        type=parse_time,
         help="only if due at this time or later: RFC 3339, local time, or 2h for two hours ago",
     )
-    listing.add_argument("--until", metavar="TIME", type=when, help="only if due at this time or earlier")
+    listing.add_argument("--until", metavar="TIME", type=parse_time, help="only if due at this time or earlier")
     listing.add_argument("--exit-code", metavar="CODE,…", help="only with these exit codes")
     listing.add_argument("--trigger", metavar="TYPE,…", help="only if started by: schedule, manual, …")
     listing.add_argument(
@@ -72,8 +89,10 @@ def add_commands(commands: Subcommands) -> None:
     )
     listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text, in the same case")
     listing.add_argument("--ignore-case", action="store_true", help="find --text in upper and lower case")
-    add_pairs(listing, "--tag", "only of jobs with this tag")
-    listing.add_argument("--limit", metavar="N", type=count, default=100, help="how many; 0 means all (default: 100)")
+    add_pair_option(listing, "--tag", "only of jobs with this tag")
+    listing.add_argument(
+        "--limit", metavar="N", type=parse_count, default=100, help="how many; 0 means all (default: 100)"
+    )
 
     for name, run, summary in (
         ("show", show_execution, "show an execution"),
@@ -94,32 +113,32 @@ def add_commands(commands: Subcommands) -> None:
         "tail",
         tail_executions,
         "follow the output of a job's newest execution, or of all running ones",
-        more="Without JOB, shows the output of all executions, including those that start later, until Ctrl-C.",
+        details="Without JOB, shows the output of all executions, including those that start later, until Ctrl-C.",
         examples=["dkron execution tail backup", "dkron execution tail"],
     )
     tail.add_argument("job", metavar="JOB", nargs="?", default="")
     stats.add_command_to(group)
 
 
-def states(text: str) -> str:
+def parse_states(text: str) -> str:
     """Check a comma-separated list of states."""
     for state in text.split(","):
-        if state not in STATES:
-            raise ArgumentTypeError(f"unknown state {state!r}; use {', '.join(STATES)}")
+        if state not in ALL_STATES:
+            raise ArgumentTypeError(f"unknown state {state!r}; use {', '.join(ALL_STATES)}")
     return text
 
 
 def _format_duration(execution: Execution, now: datetime) -> str:
-    return show_elapsed(execution["started_at"], execution["finished_at"], now)
+    return format_elapsed(execution["started_at"], execution["finished_at"], now)
 
 
 def _format_delay(execution: Execution) -> str:
     """Return how long after it was due the execution started. Servers of version 0.1 don't send the delay."""
     delay = execution.get("delay_seconds")
-    return "" if delay is None else show_span(delay)
+    return "" if delay is None else format_approximate_duration(delay)
 
 
-def cause(execution: Execution | dict[str, Any]) -> str:
+def describe_cause(execution: Execution | dict[str, Any]) -> str:
     """Return why an execution did not start or did not succeed."""
     repetitions = f" (×{execution['count']})" if execution["count"] > 1 else ""
     return ": ".join(filter(None, (execution["reason"].replace("_", " "), execution["error"]))) + repetitions
@@ -128,7 +147,7 @@ def cause(execution: Execution | dict[str, Any]) -> str:
 def _describe_trigger(execution: Execution) -> str:
     """Return what triggered an execution, who requested it, and when."""
     by = f" by {execution['triggered_by']}" if execution["triggered_by"] else ""
-    requested_at = f" at {show_time(execution['triggered_at'])}" if execution["triggered_at"] else ""
+    requested_at = f" at {format_time(execution['triggered_at'])}" if execution["triggered_at"] else ""
     return f"{execution['trigger']}{by}{requested_at}"
 
 
@@ -136,20 +155,20 @@ def _format_exit_code(execution: Execution) -> str:
     return "" if execution["exit_code"] is None else str(execution["exit_code"])
 
 
-def execution_listing(now: datetime) -> Listing:
+def build_execution_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", "job_name", rank=1, least=20),
-            Column("ID", "id", whole=True),
+            Column("JOB", "job_name", drop_rank=1, min_width=20),
+            Column("ID", "id", keep_whole=True),
             Column("STATE", "state", style=state_style),
-            Column("DUE", lambda execution: show_time(execution["fire_time"]), rank=2),
-            Column("DELAY", _format_delay, rank=6, right=True),
-            Column("TOOK", lambda execution: _format_duration(execution, now), rank=3, right=True),
-            Column("EXIT", _format_exit_code, rank=4, right=True),
-            Column("CHECK", lambda execution: execution.get("check", ""), rank=4, style=state_style),
-            Column("CAUSE", cause, rank=5, least=12),
-            Column("NODE", "node_name", rank=7),
-            Column("TRIGGER", "trigger", rank=8),
+            Column("DUE", lambda execution: format_time(execution["fire_time"]), drop_rank=2),
+            Column("DELAY", _format_delay, drop_rank=6, align_right=True),
+            Column("TOOK", lambda execution: _format_duration(execution, now), drop_rank=3, align_right=True),
+            Column("EXIT", _format_exit_code, drop_rank=4, align_right=True),
+            Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
+            Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
+            Column("NODE", "node_name", drop_rank=7),
+            Column("TRIGGER", "trigger", drop_rank=8),
         ),
         (
             *("job_name", "id", "state", "fire_time", "started_at", "finished_at", "exit_code", "node_name"),
@@ -158,7 +177,7 @@ def execution_listing(now: datetime) -> Listing:
     )
 
 
-def list_executions(context: Context, arguments: Namespace) -> None:
+def list_executions(context: CommandContext, arguments: Namespace) -> None:
     filters = {
         **{name: getattr(arguments, name) for name in _FILTER_OPTIONS},
         **{f"tags[{key}]": value for key, value in arguments.tag},
@@ -167,7 +186,7 @@ def list_executions(context: Context, arguments: Namespace) -> None:
     }
     query = {name: str(value) for name, value in filters.items() if value is not None}
     page = 100
-    if not context.output.form.structured:
+    if not context.output.format.is_structured:
         # Tables show no output, and without it the pages can be larger.
         query["output_size_limit"] = "0"
         page = 1000
@@ -178,10 +197,12 @@ def list_executions(context: Context, arguments: Namespace) -> None:
     executions = merge(*pages, key=_newest_first)
     if runs:
         executions = (execution for execution in executions if {execution["id"], str(execution["group"])} & {*runs})
-    context.output.rows(islice(executions, limit or None), execution_listing(context.now), "No executions match.")
+    context.output.print_rows(
+        islice(executions, limit or None), build_execution_listing(context.now), "No executions match."
+    )
 
 
-def _resolve_run_id(context: Context, run: str) -> str:
+def _resolve_run_id(context: CommandContext, run: str) -> str:
     """Translate the id that another system gave a run into the execution's id. Return dkronpy's own ids unchanged."""
     is_native = run.partition("-")[0].isdecimal() and not _UUID_PATTERN.fullmatch(run)
     return run if is_native else context.client.execution("", run, output=False)["id"]
@@ -192,37 +213,41 @@ def _newest_first(execution: Execution) -> tuple[int, int, str]:
     return -execution["group"], -execution["attempt"], execution["node_name"]
 
 
-def show_execution(context: Context, arguments: Namespace) -> None:
+def show_execution(context: CommandContext, arguments: Namespace) -> None:
     execution = context.client.execution(arguments.job, arguments.id)
-    context.output.fields(
+    context.output.print_details(
         execution,
         [
-            Field("Job", execution["job_name"]),
-            Field("Id", execution["id"]),
-            Field("External id", execution.get("external_id", "")),
-            Field("State", execution["state"], state_style(execution["state"])),
-            Field("Check", execution.get("check", ""), state_style(execution.get("check", ""))),
-            Field("Cause", cause(execution)),
-            Field("Ended by", execution.get("ended_by", "")),
-            Field("Trigger", _describe_trigger(execution)),
-            Field("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
-            Field("Description", execution["trigger_description"]),
-            Field("Due", show_time(execution["fire_time"])),
-            Field("Last due", show_time(execution["last_fire_time"]) if execution["count"] > 1 else ""),
-            Field("Decided", show_time(execution["decided_at"])),
-            Field("Started", show_time(execution["started_at"])),
-            Field("Finished", show_time(execution["finished_at"])),
-            Field("Took", _format_duration(execution, context.now)),
-            Field("Processor", "" if (cpu := execution.get("cpu_seconds")) is None else show_span(cpu)),
-            Field("Memory", f"{peak / (1 << 20):.0f} MB" if (peak := execution.get("max_memory")) else ""),
-            Field("Node", execution["node_name"]),
-            Field("Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))),
-            Field("Attempt", str(execution["attempt"] or "")),
-            Field("Exit code", _format_exit_code(execution)),
-            Field("Environment", pairs(execution["env"])),
-            Field("Returned", cell(execution.get("return_data"))),
-            Field("Replaced", "\n".join(execution["replaced"])),
-            Field(
+            Detail("Job", execution["job_name"]),
+            Detail("Id", execution["id"]),
+            Detail("External id", execution.get("external_id", "")),
+            Detail("State", execution["state"], state_style(execution["state"])),
+            Detail("Check", execution.get("check", ""), state_style(execution.get("check", ""))),
+            Detail("Cause", describe_cause(execution)),
+            Detail("Ended by", execution.get("ended_by", "")),
+            Detail("Trigger", _describe_trigger(execution)),
+            Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
+            Detail("Description", execution["trigger_description"]),
+            Detail("Due", format_time(execution["fire_time"])),
+            Detail("Last due", format_time(execution["last_fire_time"]) if execution["count"] > 1 else ""),
+            Detail("Decided", format_time(execution["decided_at"])),
+            Detail("Started", format_time(execution["started_at"])),
+            Detail("Finished", format_time(execution["finished_at"])),
+            Detail("Took", _format_duration(execution, context.now)),
+            Detail(
+                "Processor", "" if (cpu := execution.get("cpu_seconds")) is None else format_approximate_duration(cpu)
+            ),
+            Detail("Memory", f"{peak / (1 << 20):.0f} MB" if (peak := execution.get("max_memory")) else ""),
+            Detail("Node", execution["node_name"]),
+            Detail(
+                "Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))
+            ),
+            Detail("Attempt", str(execution["attempt"] or "")),
+            Detail("Exit code", _format_exit_code(execution)),
+            Detail("Environment", format_pairs(execution["env"])),
+            Detail("Returned", format_cell(execution.get("return_data"))),
+            Detail("Replaced", "\n".join(execution["replaced"])),
+            Detail(
                 "Output",
                 f"{execution['output_size']} bytes, SHA-256 {execution['output_sha256'] or 'known once it has ended'}",
             ),
@@ -230,11 +255,11 @@ def show_execution(context: Context, arguments: Namespace) -> None:
     )
 
 
-def show_output(context: Context, arguments: Namespace) -> None:
-    (follow if arguments.follow else print_output)(context, *_resolve_execution(context, arguments))
+def show_output(context: CommandContext, arguments: Namespace) -> None:
+    (follow_output if arguments.follow else print_output)(context, *_resolve_execution(context, arguments))
 
 
-def _resolve_execution(context: Context, arguments: Namespace) -> tuple[str, str]:
+def _resolve_execution(context: CommandContext, arguments: Namespace) -> tuple[str, str]:
     """Return the job and the id of the execution that the arguments name."""
     if arguments.job:
         return arguments.job, arguments.id
@@ -242,16 +267,16 @@ def _resolve_execution(context: Context, arguments: Namespace) -> tuple[str, str
     return execution["job_name"], execution["id"]
 
 
-def tail_executions(context: Context, arguments: Namespace) -> None:
+def tail_executions(context: CommandContext, arguments: Namespace) -> None:
     if not arguments.job:
         follow_all(context)
-    elif execution := newest(context.client, arguments.job):
-        note_execution(context, execution)
-        follow(context, arguments.job, execution["id"])
+    elif execution := fetch_newest_execution(context.client, arguments.job):
+        announce_execution(context, execution)
+        follow_output(context, arguments.job, execution["id"])
     else:
-        raise CommandError(f"{arguments.job} has not run yet", Exit.NOT_FOUND)
+        raise CommandError(f"{arguments.job} has not run yet", ExitCode.NOT_FOUND)
 
 
-def kill_execution(context: Context, arguments: Namespace) -> None:
+def kill_execution(context: CommandContext, arguments: Namespace) -> None:
     execution = context.client.kill(*_resolve_execution(context, arguments))
-    context.output.done(execution, f"Killing {execution['id']}.")
+    context.output.print_result(execution, f"Killing {execution['id']}.")

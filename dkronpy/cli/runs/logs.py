@@ -10,7 +10,7 @@ from argparse import ArgumentTypeError, Namespace
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
@@ -20,21 +20,21 @@ if TYPE_CHECKING:
 
 
 _T = TypeVar("_T")
-OPEN: Final = ("queued", "dispatched", "running")
+ACTIVE_STATES: Final = ("queued", "dispatched", "running")
 """The states of executions that have not ended."""
 _OUTPUT_POLL_SECONDS: Final = 0.5
 _MAX_POLL_SECONDS: Final = 2.0
 _PREFIX_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_red", "bright_green", "bright_blue")
 
 
-def follow(context: Context, job: str, execution: str) -> None:
+def follow_output(context: CommandContext, job: str, execution: str) -> None:
     """Print an execution's output as it appears, until the execution ends."""
     waiting, offset = Waiting(), 0
     while True:
         try:
             for piece in context.client.follow(job, execution, offset):
                 waiting.answered()
-                note_gap(context, offset, piece.offset)
+                warn_about_gap(context, offset, piece.offset)
                 context.output.write(piece.data)
                 context.output.flush()
                 offset = piece.end
@@ -43,34 +43,34 @@ def follow(context: Context, job: str, execution: str) -> None:
             time.sleep(waiting.failed(error))
 
 
-def note_gap(context: Context, requested_offset: int, received_offset: int) -> None:
+def warn_about_gap(context: CommandContext, requested_offset: int, received_offset: int) -> None:
     """Report output that is no longer kept."""
     if received_offset > requested_offset:
         context.note(f"dkron: bytes {requested_offset} to {received_offset} of the output are no longer kept")
 
 
-def print_output(context: Context, job: str, execution: str) -> None:
+def print_output(context: CommandContext, job: str, execution: str) -> None:
     """Print the output that an execution has written so far, byte for byte."""
     end = 0
     for chunk in context.client.output(job, execution):
-        note_gap(context, end, chunk.offset)
+        warn_about_gap(context, end, chunk.offset)
         context.output.write_bytes(chunk.data)
         end = chunk.offset + len(chunk.data)
 
 
-def newest(client: Client, job: str) -> Execution | None:
+def fetch_newest_execution(client: Client, job: str) -> Execution | None:
     """Return the newest execution of a job that has started; None if there is none."""
     executions = client.executions(job, {"output_size_limit": "0"}, limit=100)
     # Attempt 0 is a record of a run that never started, such as a skipped one.
     return next((execution for execution in executions if execution["attempt"]), None)
 
 
-def note_execution(context: Context, execution: Execution) -> None:
+def announce_execution(context: CommandContext, execution: Execution) -> None:
     """Print which execution the following output belongs to."""
     context.note(f"dkron: {execution['job_name']} {execution['id']} on {execution['node_name']}")
 
 
-def print_run(context: Context, job: str, group: int) -> None:
+def print_run(context: CommandContext, job: str, group: int) -> None:
     """Print what a run has written so far, on all its nodes and in all its attempts."""
     executions = _fetch_sorted_run(context.client, job, group)["executions"]
     if _has_several_nodes(executions):
@@ -79,18 +79,18 @@ def print_run(context: Context, job: str, group: int) -> None:
         printer.show([])  # prints last lines that lack a line break
         return
     for execution in _filter_started(executions):
-        note_execution(context, execution)
+        announce_execution(context, execution)
         print_output(context, job, execution["id"])
 
 
-def follow_run(context: Context, job: str, group: int) -> Iterator[RunResult]:
+def follow_run(context: CommandContext, job: str, group: int) -> Iterator[RunResult]:
     """Print the output of a run as it is written, on all its nodes and in all its attempts, until all have ended.
 
     Yields the state of the run after each poll, with its executions sorted by attempt."""
     shown = set[str]()
     while True:
         new: list[Execution] = []
-        for run in looks(lambda: _fetch_sorted_run(context.client, job, group)):
+        for run in poll(lambda: _fetch_sorted_run(context.client, job, group)):
             yield run
             if _has_several_nodes(run["executions"]):
                 yield from _follow_lines(context, job, group)
@@ -100,16 +100,16 @@ def follow_run(context: Context, job: str, group: int) -> Iterator[RunResult]:
                 break
         if not new:
             return
-        note_execution(context, new[0])
+        announce_execution(context, new[0])
         try:
-            follow(context, job, new[0]["id"])
+            follow_output(context, job, new[0]["id"])
         except NotFound:
             if not _may_change_node(new[0]):
                 raise
         shown.add(new[0]["id"])
 
 
-def _follow_lines(context: Context, job: str, group: int) -> Iterator[RunResult]:
+def _follow_lines(context: CommandContext, job: str, group: int) -> Iterator[RunResult]:
     printer = _InterleavedPrinter(context)
 
     def fetch() -> RunResult:
@@ -117,20 +117,20 @@ def _follow_lines(context: Context, job: str, group: int) -> Iterator[RunResult]
         printer.show(_filter_started(run["executions"]))
         return run
 
-    for run in looks(fetch, _OUTPUT_POLL_SECONDS):
+    for run in poll(fetch, _OUTPUT_POLL_SECONDS):
         yield run
         if run["state"] == "ended":
             return
 
 
-def follow_all(context: Context) -> None:
+def follow_all(context: CommandContext) -> None:
     """Print the output of all running executions, with job and node before each line, until interrupted."""
     printer = _InterleavedPrinter(context)
-    for _ in looks(lambda: printer.show(context.client.busy()), _OUTPUT_POLL_SECONDS):
+    for _ in poll(lambda: printer.show(context.client.busy()), _OUTPUT_POLL_SECONDS):
         pass
 
 
-def looks(fetch: Callable[[], _T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[_T]:
+def poll(fetch: Callable[[], _T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[_T]:
     """Call `fetch` endlessly at intervals that grow to `max_seconds`, and yield its results. Survives server
     restarts."""
     waiting = Waiting()
@@ -177,7 +177,7 @@ class _OutputPosition:
 class _InterleavedPrinter:
     """Prints the lines of several executions as they are written, with job and node before each."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: CommandContext) -> None:
         self._context = context
         self._positions: dict[tuple[str, str], _OutputPosition] = {}
         self._ended: set[tuple[str, str]] = set()
@@ -191,7 +191,7 @@ class _InterleavedPrinter:
         self._ended &= current.keys()
         for key, watch in list(self._positions.items()):
             self._read(watch)
-            if key not in current or current[key]["state"] not in OPEN:
+            if key not in current or current[key]["state"] not in ACTIVE_STATES:
                 self._write(watch, b"\n" if watch.rest else b"")
                 del self._positions[key]
                 self._ended.add(key)
@@ -201,7 +201,7 @@ class _InterleavedPrinter:
         """Print what has been written since the last request."""
         try:
             for chunk in self._context.client.output(watch.execution["job_name"], watch.execution["id"], watch.offset):
-                note_gap(self._context, watch.offset, chunk.offset)
+                warn_about_gap(self._context, watch.offset, chunk.offset)
                 watch.offset = chunk.offset + len(chunk.data)
                 self._write(watch, chunk.data)
         except NotFound:
@@ -213,8 +213,8 @@ class _InterleavedPrinter:
         source = f"{watch.execution['job_name']} {watch.execution['node_name']}"
         colour = _PREFIX_COLOURS[zlib.crc32(source.encode()) % len(_PREFIX_COLOURS)]
         for line in lines:
-            prefix = self._context.output.styled(f"{source} | ", colour)
-            self._context.output.line(prefix + line.decode(errors="replace"))
+            prefix = self._context.output.apply_style(f"{source} | ", colour)
+            self._context.output.print_line(prefix + line.decode(errors="replace"))
 
 
 # ---- `dkron job logs`: print the output of a job's runs.
@@ -227,7 +227,7 @@ def add_commands_to(group: Subcommands) -> None:
         "logs",
         show_logs,
         "print the output of a job's newest run, or of another one",
-        more="Prints the output of all attempts. If the run has several nodes, each line begins with its node.",
+        details="Prints the output of all attempts. If the run has several nodes, each line begins with its node.",
         examples=["dkron job logs backup", "dkron job logs backup --follow"],
     )
     logs.add_argument("name", metavar="JOB")
@@ -253,10 +253,10 @@ def _parse_run_id(text: str) -> str:
     return text
 
 
-def show_logs(context: Context, arguments: Namespace) -> None:
+def show_logs(context: CommandContext, arguments: Namespace) -> None:
     job, run = arguments.name, arguments.group
     if run and "-" in run:
-        (follow if arguments.follow else print_output)(context, job, run)
+        (follow_output if arguments.follow else print_output)(context, job, run)
         return
     group = int(run) if run else _fetch_newest_group(context, job, wait=arguments.follow)
     if arguments.follow:
@@ -266,12 +266,12 @@ def show_logs(context: Context, arguments: Namespace) -> None:
         print_run(context, job, group)
 
 
-def _fetch_newest_group(context: Context, job: str, *, wait: bool) -> int:
+def _fetch_newest_group(context: CommandContext, job: str, *, wait: bool) -> int:
     """Return the group of the job's newest run. With `wait`, wait for a first run instead of failing."""
-    execution = newest(context.client, job)
+    execution = fetch_newest_execution(context.client, job)
     if not execution and wait:
         context.note(f"dkron: {job} has not run yet; waiting for its first run")
-        execution = next(filter(None, looks(lambda: newest(context.client, job))))
+        execution = next(filter(None, poll(lambda: fetch_newest_execution(context.client, job))))
     if not execution:
-        raise CommandError(f"{job} has not run yet", Exit.NOT_FOUND, (f"Run it now: dkron job run {job} --follow",))
+        raise CommandError(f"{job} has not run yet", ExitCode.NOT_FOUND, (f"Run it now: dkron job run {job} --follow",))
     return execution["group"]

@@ -10,13 +10,13 @@ from collections import defaultdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.parser import Subcommands, add_command, count, when
-from dkronpy.cli.base.terminal import Progress
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.client import Job, NotFound, Refused
 
 if TYPE_CHECKING:
-    from dkronpy.cli.runs.report_html import Frame
+    from dkronpy.cli.runs.report_html import ReportSite
     from dkronpy.client import Client, Execution
 
 _VISIBILITY_METADATA_KEY: Final = "render_reports"
@@ -31,26 +31,30 @@ def add_commands(commands: Subcommands) -> None:
         "report",
         write_report,
         "write a static HTML report of all jobs and their runs",
-        more="Existing pages of runs are kept, so updating a report is fast.\n"
+        details="Existing pages of runs are kept, so updating a report is fast.\n"
         'Jobs with render_reports: "false" in their metadata are left out, and their earlier pages are removed.',
         examples=["dkron report /var/www/dkron", "dkron report site --since 30d --regenerate"],
     )
     report.add_argument("directory", metavar="DIR", type=Path)
-    report.add_argument("--since", metavar="TIME", type=when, help="only runs due at this time or later")
+    report.add_argument("--since", metavar="TIME", type=parse_time, help="only runs due at this time or later")
     report.add_argument(
-        "--runs", metavar="N", type=count, default=200, help="how many runs of each job, newest first (default: 200)"
+        "--runs",
+        metavar="N",
+        type=parse_count,
+        default=200,
+        help="how many runs of each job, newest first (default: 200)",
     )
     report.add_argument(
         "--output",
         metavar="BYTES",
-        type=count,
+        type=parse_count,
         default=100_000,
         help="how much of the end of each output to show (default: 100000)",
     )
     report.add_argument(
         "--output-start",
         metavar="BYTES",
-        type=count,
+        type=parse_count,
         default=0,
         help="how much of the start to show as well, if the output is longer (default: 0)",
     )
@@ -58,12 +62,12 @@ def add_commands(commands: Subcommands) -> None:
     report.add_argument("--gzip", action="store_true", help="write .html.gz files, for servers that serve them")
 
 
-def write_report(context: Context, arguments: Namespace) -> None:
+def write_report(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.cli.runs import report_html
-    from dkronpy.cli.runs.report_html import Frame
+    from dkronpy.cli.runs.report_html import ReportSite
 
     client = context.client
-    site = Frame(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
+    site = ReportSite(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
     jobs, hidden = list[Job](), list[str]()
     for job in client.jobs():
         if (job["metadata"] or {}).get(_VISIBILITY_METADATA_KEY) == "false":
@@ -78,26 +82,28 @@ def write_report(context: Context, arguments: Namespace) -> None:
         removed = [name for name in hidden if _remove_pages(arguments.directory / name)]
         if removed:  # index.html and index.html.gz may both list these jobs, but only one is rewritten
             _remove_pages(arguments.directory)
-        with Progress("reading the runs of job") as progress:
+        with ProgressLine("reading the runs of job") as progress:
             for number, job in enumerate(jobs, 1):
                 runs[job["name"]] = _fetch_runs(client, job["name"], query, arguments.runs)
                 progress.update(number, len(jobs))
         all_runs = sorted((run for job_runs in runs.values() for run in job_runs), key=lambda run: -run["group"])
-        _write_page(arguments.directory / f"index{site.ending}", report_html.index_page(site, jobs, all_runs, days))
-        with Progress("writing the pages of job") as progress:
+        _write_page(
+            arguments.directory / f"index{site.suffix}", report_html.render_index_page(site, jobs, all_runs, days)
+        )
+        with ProgressLine("writing the pages of job") as progress:
             for number, job in enumerate(jobs, 1):
                 job_runs = runs[job["name"]]
                 _write_page(
-                    arguments.directory / job["name"] / f"index{site.ending}",
-                    report_html.job_page(site, job, job_runs),
+                    arguments.directory / job["name"] / f"index{site.suffix}",
+                    report_html.render_job_page(site, job, job_runs),
                 )
                 written += sum(_write_run_page(client, site, run, arguments) for run in job_runs)
                 progress.update(number, len(jobs))
     except OSError as error:
-        raise CommandError(f"cannot write {error.filename}: {error.strerror}", Exit.USAGE) from error
-    index = arguments.directory / f"index{site.ending}"
+        raise CommandError(f"cannot write {error.filename}: {error.strerror}", ExitCode.USAGE) from error
+    index = arguments.directory / f"index{site.suffix}"
     removal_note = f"\nRemoved the pages of jobs that are hidden now: {', '.join(removed)}." if removed else ""
-    context.output.done(
+    context.output.print_result(
         {"index": str(index), "jobs": len(jobs), "runs_written": written, "removed": removed},
         f"Wrote {index}: {len(jobs)} jobs, {written} pages of runs.{removal_note}",
     )
@@ -121,13 +127,13 @@ def _fetch_runs(client: Client, job: str, query: dict[str, str], limit: int) -> 
         return []
 
 
-def _write_run_page(client: Client, site: Frame, run: Execution, arguments: Namespace) -> bool:
+def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments: Namespace) -> bool:
     """Write the page of a run that has ended, unless it exists. Returns whether it was written."""
     from dkronpy.cli.runs import report_html
-    from dkronpy.cli.runs.stats import ENDED
+    from dkronpy.cli.runs.stats import ENDED_STATES
 
-    path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{site.ending}"
-    if run["state"] not in ENDED or (path.exists() and not arguments.regenerate):
+    path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{site.suffix}"
+    if run["state"] not in ENDED_STATES or (path.exists() and not arguments.regenerate):
         return False
     try:
         output, omission_note = (
@@ -141,7 +147,7 @@ def _write_run_page(client: Client, site: Frame, run: Execution, arguments: Name
         if error.status != 403:
             raise
         output, omission_note = b"", "The output is omitted: the roles of this report's author don't show it."
-    _write_page(path, report_html.run_page(site, run, output.decode("utf-8", "replace"), omission_note))
+    _write_page(path, report_html.render_run_page(site, run, output.decode("utf-8", "replace"), omission_note))
     return True
 
 

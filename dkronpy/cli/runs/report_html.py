@@ -8,12 +8,12 @@ from html import escape
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from dkronpy.cli.base.terminal import show_time
-from dkronpy.cli.jobs.details import idle_state
-from dkronpy.cli.runs.executions import cause
-from dkronpy.cli.runs.stats import ENDED, duration, stats_of
+from dkronpy.cli.base.terminal import format_time
+from dkronpy.cli.jobs.details import describe_idle_state
+from dkronpy.cli.runs.executions import describe_cause
+from dkronpy.cli.runs.stats import ENDED_STATES, compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
-from dkronpy.core.values.units import show_span
+from dkronpy.core.values.units import format_approximate_duration
 
 _STYLESHEET: Final = """
 :root {
@@ -33,35 +33,35 @@ pre { background: color-mix(in srgb, var(--line) 35%, var(--back)); padding: 1re
 footer, .dim { color: var(--dim) } svg { max-width: 100% } svg .g { fill: var(--good) } svg .b { fill: var(--bad) }
 svg text { fill: var(--dim); font: 11px system-ui, sans-serif }
 """
-FAILED: Final = ("failed", "timed_out", "killed", "lost")
+FAILED_STATES: Final = ("failed", "timed_out", "killed", "lost")
 _MAX_RECENT_FAILURES = 10
 _MAX_RECENT_RUNS = 25
 
 
-class Frame(NamedTuple):
+class ReportSite(NamedTuple):
     """Data that all pages share: the time of the report (RFC 3339), the server, and the suffix of the files."""
 
-    made: str
+    created_at: str
     server: str
-    ending: str = ".html"
+    suffix: str = ".html"
 
-    def page(self, title: str, body: str, root: str) -> str:
+    def render_page(self, title: str, body: str, root: str) -> str:
         """Wrap `body` in an HTML document. `root` is the relative path from the page to the top of the site."""
         return (
             f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{escape(title)}</title>'
             '<meta name="viewport" content="width=device-width,initial-scale=1">'
             f"<style>{_STYLESHEET}</style></head><body>"
-            f'<p class="dim"><a href="{root}index{self.ending}">All jobs</a></p><h1>{escape(title)}</h1>{body}'
-            f"<footer><p>{escape(self.server)}, {escape(show_time(self.made))}</p></footer></body></html>\n"
+            f'<p class="dim"><a href="{root}index{self.suffix}">All jobs</a></p><h1>{escape(title)}</h1>{body}'
+            f"<footer><p>{escape(self.server)}, {escape(format_time(self.created_at))}</p></footer></body></html>\n"
         )
 
-    def job_link(self, name: str, root: str) -> str:
-        return f'<a href="{root}{quote(name)}/index{self.ending}">{escape(name)}</a>'
+    def link_to_job(self, name: str, root: str) -> str:
+        return f'<a href="{root}{quote(name)}/index{self.suffix}">{escape(name)}</a>'
 
-    def run_link(self, run: Execution, root: str, text: str) -> str:
-        if run["state"] not in ENDED:
+    def link_to_run(self, run: Execution, root: str, text: str) -> str:
+        if run["state"] not in ENDED_STATES:
             return escape(text)
-        return f'<a href="{root}{quote(run["job_name"])}/{quote(file_name(run["id"]))}{self.ending}">{escape(text)}</a>'
+        return f'<a href="{root}{quote(run["job_name"])}/{quote(file_name(run["id"]))}{self.suffix}">{escape(text)}</a>'
 
 
 def file_name(execution: str) -> str:
@@ -69,31 +69,31 @@ def file_name(execution: str) -> str:
     return execution.replace("/", "_")
 
 
-def index_page(site: Frame, jobs: Sequence[Job], runs: Sequence[Execution], days: Sequence[Day]) -> str:
+def render_index_page(site: ReportSite, jobs: Sequence[Job], runs: Sequence[Execution], days: Sequence[Day]) -> str:
     """Return the page of all jobs. `runs` are newest first."""
-    bad = [run for run in runs if run["state"] in FAILED][:_MAX_RECENT_FAILURES]
-    ran = [run for run in runs if run["state"] in ENDED][:_MAX_RECENT_RUNS]
-    stats = {summary.name: summary for summary in stats_of(runs)}
+    bad = [run for run in runs if run["state"] in FAILED_STATES][:_MAX_RECENT_FAILURES]
+    ran = [run for run in runs if run["state"] in ENDED_STATES][:_MAX_RECENT_RUNS]
+    stats = {summary.name: summary for summary in compute_stats(runs)}
     rows: list[Sequence[str]] = []
     for job in jobs:
         summary = stats.get(job["name"])
         last_run = max(filter(None, (job["last_success"], job["last_error"])), key=datetime.fromisoformat, default=None)
         rows.append(
             (
-                site.job_link(job["name"], ""),
+                site.link_to_job(job["name"], ""),
                 escape(job["schedule"]),
                 # A job that runs a Nagios plugin shows the plugin's status, which is in `check`.
-                _render_state((not job.get("shadow") and job.get("check")) or idle_state(job)),
-                show_time(last_run),
-                show_time(job["last_success"]),
-                f"{summary.rate * 100:.4g} %" if summary else "",
-                bars(summary.durations[-40:], summary.outcomes[-40:], width=120, height=20) if summary else "",
+                _render_state((not job.get("shadow") and job.get("check")) or describe_idle_state(job)),
+                format_time(last_run),
+                format_time(job["last_success"]),
+                f"{summary.success_rate * 100:.4g} %" if summary else "",
+                render_bars(summary.durations[-40:], summary.outcomes[-40:], width=120, height=20) if summary else "",
             )
         )
     headers = ("Job", "Schedule", "State", "Last run", "Last success", "Success", "Recent durations")
-    return site.page(
+    return site.render_page(
         "Jobs",
-        (f"<h2>Runs per day</h2>{day_chart(days)}" if days else "")
+        (f"<h2>Runs per day</h2>{render_day_chart(days)}" if days else "")
         + _render_section("Recent failures", _render_runs(site, bad, "", job=True))
         + _render_section("Recent runs", _render_runs(site, ran, "", job=True))
         + _render_section("Jobs", _render_table(headers, rows)),
@@ -101,54 +101,58 @@ def index_page(site: Frame, jobs: Sequence[Job], runs: Sequence[Execution], days
     )
 
 
-def job_page(site: Frame, job: Job, runs: Sequence[Execution]) -> str:
+def render_job_page(site: ReportSite, job: Job, runs: Sequence[Execution]) -> str:
     """Return the page of one job. `runs` are newest first."""
-    stats = stats_of(runs)
+    stats = compute_stats(runs)
     facts: dict[str, str] = {
         "Schedule": job["schedule"],
         "Time zone": job["timezone"],
         "After": job["parent_job"],
         "Owner": job["owner"],
         "Command": (job["executor_config"] or {}).get("command", ""),
-        "Next": show_time(job["next"]) if job["next"] else "",
+        "Next": format_time(job["next"]) if job["next"] else "",
     }
     chart = ""
     if stats:
-        summary, record = stats[0], stats[0].record()
-        facts["Success"] = f"{summary.success} of {summary.success + summary.failed} runs, {summary.rate * 100:.4g} %"
+        summary, record = stats[0], stats[0].to_row()
+        facts["Success"] = (
+            f"{summary.success} of {summary.success + summary.failed} runs, {summary.success_rate * 100:.4g} %"
+        )
         percentiles = (("median", "p50"), ("90 %", "p90"), ("longest", "max"))
         if summary.durations:
-            facts["Durations"] = ", ".join(f"{name} {show_span(record[key])}" for name, key in percentiles)
-        chart = bars(summary.durations[-200:], summary.outcomes[-200:], width=900, height=120, scale=True)
+            facts["Durations"] = ", ".join(
+                f"{name} {format_approximate_duration(record[key])}" for name, key in percentiles
+            )
+        chart = render_bars(summary.durations[-200:], summary.outcomes[-200:], width=900, height=120, scale=True)
     list_of_facts = _render_table((), [(escape(name), _render_text(text)) for name, text in facts.items() if text])
     title = job["displayname"] or job["name"]
     body = list_of_facts + _render_section("Durations", chart)
     body += _render_section("Runs", _render_runs(site, runs, "../"))
-    return site.page(title, body, "../")
+    return site.render_page(title, body, "../")
 
 
-def run_page(site: Frame, run: Execution, output: str, omission_note: str) -> str:
+def render_run_page(site: ReportSite, run: Execution, output: str, omission_note: str) -> str:
     """Return the page of one run. `omission_note` says which part of the output is omitted."""
     facts = [
-        ("Job", site.job_link(run["job_name"], "../")),
+        ("Job", site.link_to_job(run["job_name"], "../")),
         ("State", _render_state(run["state"]) + (f" ({_render_state(run['check'])})" if run.get("check") else "")),
         ("Exit code", "" if run["exit_code"] is None else str(run["exit_code"])),
         ("Error", escape(run["error"])),
         ("Node", escape(run["node_name"])),
         ("Trigger", escape(" ".join(filter(None, (run["trigger"], run.get("trigger_description")))))),
-        ("Due", show_time(run["fire_time"])),
-        ("Started", show_time(run["started_at"])),
-        ("Finished", show_time(run["finished_at"])),
+        ("Due", format_time(run["fire_time"])),
+        ("Started", format_time(run["started_at"])),
+        ("Finished", format_time(run["finished_at"])),
         ("Took", _format_duration(run)),
     ]
     shown = f'<p class="dim">{escape(omission_note)}</p>' if omission_note else ""
     table = _render_table((), [fact for fact in facts if fact[1]])
-    return site.page(
+    return site.render_page(
         f"{run['job_name']} {run['id']}", f"{table}<h2>Output</h2>{shown}<pre>{escape(output)}</pre>", "../"
     )
 
 
-def bars(values: Sequence[float], good: Sequence[bool], *, width: int, height: int, scale: bool = False) -> str:
+def render_bars(values: Sequence[float], good: Sequence[bool], *, width: int, height: int, scale: bool = False) -> str:
     """Return a bar chart of durations (seconds), oldest first, coloured by outcome."""
     maximum = max(values, default=0.0) or 1.0
     step = min(width / max(len(values), 1), 24.0)
@@ -158,13 +162,13 @@ def bars(values: Sequence[float], good: Sequence[bool], *, width: int, height: i
         shapes.append(
             f'<rect class="{"g" if success else "b"}" x="{index * step:.1f}" y="{height - bar_height:.1f}" '
             f'width="{max(step - min(step / 5, 1), 0.5):.1f}" height="{bar_height:.1f}">'
-            f"<title>{show_span(value)}</title></rect>"
+            f"<title>{format_approximate_duration(value)}</title></rect>"
         )
-    label = f'<text x="0" y="{height + 13}">up to {show_span(maximum)}</text>' if scale else ""
+    label = f'<text x="0" y="{height + 13}">up to {format_approximate_duration(maximum)}</text>' if scale else ""
     return _render_svg(width, height + (16 if scale else 0), "".join(shapes) + label, "Durations of runs")
 
 
-def day_chart(days: Sequence[Day]) -> str:
+def render_day_chart(days: Sequence[Day]) -> str:
     """Return a chart of the successes and failures per day."""
     width, height = 900, 120
     maximum = max((day["success_count"] + day["failed_count"] for day in days), default=0) or 1
@@ -192,18 +196,18 @@ def _render_svg(width: int, height: int, body: str, label: str) -> str:
     )
 
 
-def _render_runs(site: Frame, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
+def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
     headers = (*(("Job",) if job else ()), "Due", "State", "Exit code", "Took", "Node", "Trigger", "Cause")
     rows = [
         (
-            *((site.job_link(run["job_name"], root),) if job else ()),
-            site.run_link(run, root, show_time(run["fire_time"])),
+            *((site.link_to_job(run["job_name"], root),) if job else ()),
+            site.link_to_run(run, root, format_time(run["fire_time"])),
             _render_state(run.get("check") or run["state"]),
             "" if run["exit_code"] is None else str(run["exit_code"]),
             _format_duration(run),
             escape(run["node_name"]),
             escape(run["trigger"]),
-            escape(cause(run)),
+            escape(describe_cause(run)),
         )
         for run in runs
     ]
@@ -231,5 +235,5 @@ def _render_state(state: str) -> str:
 
 
 def _format_duration(run: Execution) -> str:
-    seconds = duration(run)
-    return "" if seconds is None else show_span(seconds)
+    seconds = measure_seconds(run)
+    return "" if seconds is None else format_approximate_duration(seconds)

@@ -9,17 +9,17 @@ from datetime import datetime
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, count, when
-from dkronpy.core.values.units import show_span
+from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.core.values.units import format_approximate_duration
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
 
 _BAR_CHARACTERS: Final = "▁▂▃▄▅▆▇█"
 _MAX_SPARKLINE_RUNS: Final = 24
-ENDED: Final = ("success", "failed", "timed_out", "killed", "lost")
+ENDED_STATES: Final = ("success", "failed", "timed_out", "killed", "lost")
 """States of executions that have run and ended."""
 
 
@@ -31,13 +31,13 @@ class JobStats(NamedTuple):
     failed: int
     durations: list[float]
     outcomes: list[bool]
-    last: str | None
+    last_finished_at: str | None
 
     @property
-    def rate(self) -> float:
+    def success_rate(self) -> float:
         return self.success / (self.success + self.failed)
 
-    def record(self) -> dict[str, Any]:
+    def to_row(self) -> dict[str, Any]:
         """Return an object for JSON and YAML. Durations are in seconds; unknown ones are null."""
         seconds_taken = sorted(self.durations)
         return {
@@ -45,10 +45,10 @@ class JobStats(NamedTuple):
             "runs": self.success + self.failed,
             "success": self.success,
             "failed": self.failed,
-            "success_rate": round(self.rate, 4),
+            "success_rate": round(self.success_rate, 4),
             **{f"p{part}": quantile(seconds_taken, part / 100) for part in (50, 90, 99)},
             "max": seconds_taken[-1] if seconds_taken else None,
-            "last": self.last,
+            "last": self.last_finished_at,
             "durations": self.durations[-_MAX_SPARKLINE_RUNS:],
         }
 
@@ -59,16 +59,16 @@ def add_command_to(group: Subcommands) -> None:
         "stats",
         show_stats,
         "show success rates and durations of jobs",
-        more="The sparkline shows the durations of the last runs, relative to the longest of them.",
+        details="The sparkline shows the durations of the last runs, relative to the longest of them.",
         examples=["dkron execution stats backup --since 30d", "dkron execution stats --sort failed"],
     )
     stats.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs")
-    stats.add_argument("--since", metavar="TIME", type=when, help="only runs due at this time or later")
-    stats.add_argument("--until", metavar="TIME", type=when, help="only runs due at this time or earlier")
+    stats.add_argument("--since", metavar="TIME", type=parse_time, help="only runs due at this time or later")
+    stats.add_argument("--until", metavar="TIME", type=parse_time, help="only runs due at this time or earlier")
     stats.add_argument(
         "--limit",
         metavar="N",
-        type=count,
+        type=parse_count,
         default=10_000,
         help="how many runs, newest first; 0 means all (default: 10000)",
     )
@@ -84,37 +84,39 @@ _SORT_KEYS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
 }
 _LISTING: Final = Listing(
     (
-        Column("JOB", "job_name", whole=True),
-        Column("RUNS", lambda job: str(job["runs"]), right=True),
-        Column("FAILED", lambda job: str(job["failed"]), right=True, style=lambda text: "red" if text != "0" else ""),
-        Column("SUCCESS", lambda job: f"{job['success_rate'] * 100:.4g} %", right=True, rank=1),
-        Column("MEDIAN", lambda job: _format_seconds(job["p50"]), right=True, rank=2),
-        Column("90 %", lambda job: _format_seconds(job["p90"]), right=True, rank=4),
-        Column("99 %", lambda job: _format_seconds(job["p99"]), right=True, rank=5),
-        Column("LONGEST", lambda job: _format_seconds(job["max"]), right=True, rank=3),
-        Column("LAST RUNS", lambda job: sparkline(job["durations"]), rank=2, whole=True, style="cyan"),
+        Column("JOB", "job_name", keep_whole=True),
+        Column("RUNS", lambda job: str(job["runs"]), align_right=True),
+        Column(
+            "FAILED", lambda job: str(job["failed"]), align_right=True, style=lambda text: "red" if text != "0" else ""
+        ),
+        Column("SUCCESS", lambda job: f"{job['success_rate'] * 100:.4g} %", align_right=True, drop_rank=1),
+        Column("MEDIAN", lambda job: _format_seconds(job["p50"]), align_right=True, drop_rank=2),
+        Column("90 %", lambda job: _format_seconds(job["p90"]), align_right=True, drop_rank=4),
+        Column("99 %", lambda job: _format_seconds(job["p99"]), align_right=True, drop_rank=5),
+        Column("LONGEST", lambda job: _format_seconds(job["max"]), align_right=True, drop_rank=3),
+        Column("LAST RUNS", lambda job: render_sparkline(job["durations"]), drop_rank=2, keep_whole=True, style="cyan"),
     ),
     ("job_name", "runs", "success", "failed", "success_rate", "p50", "p90", "p99", "max", "last"),
 )
 
 
-def show_stats(context: Context, arguments: Namespace) -> None:
-    query = {"status": ",".join(ENDED), "output_size_limit": "0"}
+def show_stats(context: CommandContext, arguments: Namespace) -> None:
+    query = {"status": ",".join(ENDED_STATES), "output_size_limit": "0"}
     query |= {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
     executions = [
         execution
         for job in arguments.jobs or [""]
         for execution in context.client.executions(job, query, limit=arguments.limit, page=1000)
     ]
-    rows = sorted((job.record() for job in stats_of(executions)), key=lambda job: job["job_name"])
-    context.output.rows(sorted(rows, key=_SORT_KEYS[arguments.sort]), _LISTING, "No executions.")
+    rows = sorted((job.to_row() for job in compute_stats(executions)), key=lambda job: job["job_name"])
+    context.output.print_rows(sorted(rows, key=_SORT_KEYS[arguments.sort]), _LISTING, "No executions.")
 
 
-def stats_of(executions: Iterable[Execution]) -> list[JobStats]:
+def compute_stats(executions: Iterable[Execution]) -> list[JobStats]:
     """Return the statistics of each job that ran, from executions in any order."""
     by_job: dict[str, list[Execution]] = defaultdict(list)
     for execution in executions:
-        if execution["state"] in ENDED:
+        if execution["state"] in ENDED_STATES:
             by_job[execution["job_name"]].append(execution)
     return [_compute_job_stats(name, runs) for name, runs in by_job.items()]
 
@@ -122,13 +124,13 @@ def stats_of(executions: Iterable[Execution]) -> list[JobStats]:
 def _compute_job_stats(name: str, runs: Sequence[Execution]) -> JobStats:
     runs = sorted(runs, key=lambda run: (run["group"], run["attempt"]))
     success = sum(run["success"] for run in runs)
-    seconds_taken = [seconds for run in runs if (seconds := duration(run)) is not None]
-    outcomes = [run["success"] for run in runs if duration(run) is not None]
+    seconds_taken = [seconds for run in runs if (seconds := measure_seconds(run)) is not None]
+    outcomes = [run["success"] for run in runs if measure_seconds(run) is not None]
     last = max((run["finished_at"] for run in runs if run["finished_at"]), key=datetime.fromisoformat, default=None)
     return JobStats(name, success, len(runs) - success, seconds_taken, outcomes, last)
 
 
-def duration(run: Execution) -> float | None:
+def measure_seconds(run: Execution) -> float | None:
     """Return how many seconds a run took; None if it did not start or has not ended."""
     started, finished = run["started_at"], run["finished_at"]
     if not started or not finished:
@@ -141,7 +143,7 @@ def quantile(ordered: Sequence[float], part: float) -> float | None:
     return ordered[max(ceil(len(ordered) * part) - 1, 0)] if ordered else None
 
 
-def sparkline(values: Sequence[float]) -> str:
+def render_sparkline(values: Sequence[float]) -> str:
     """Return a bar for each value, relative to the largest."""
     maximum = max(values, default=0.0)
     if maximum <= 0:
@@ -151,4 +153,4 @@ def sparkline(values: Sequence[float]) -> str:
 
 
 def _format_seconds(seconds: float | None) -> str:
-    return "-" if seconds is None else show_span(seconds)
+    return "-" if seconds is None else format_approximate_duration(seconds)

@@ -9,12 +9,12 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Context, Exit
-from dkronpy.cli.base.output import Column, Listing, pairs
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, count, when
-from dkronpy.cli.base.terminal import show_relative, show_time
-from dkronpy.cli.runs.executions import cause, execution_listing
-from dkronpy.cli.runs.logs import OPEN, follow_run
+from dkronpy.cli.base.context import CommandContext, ExitCode
+from dkronpy.cli.base.output import Column, Listing, format_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, parse_count, parse_time
+from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
+from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
 from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
 
 
-def follow_to_end(context: Context, job: str, group: int) -> int:
+def follow_to_end(context: CommandContext, job: str, group: int) -> int:
     """Print a run's output live and then its result, and return the exit code. Ctrl-C leaves the run going."""
     executions: list[Execution] = []
     success = False
@@ -31,7 +31,7 @@ def follow_to_end(context: Context, job: str, group: int) -> int:
     try:
         for run in follow_run(context, job, group):
             executions, success = run["executions"], run["success"]
-            reasons = {cause(execution) for execution in executions if execution["state"] == "queued"}
+            reasons = {describe_cause(execution) for execution in executions if execution["state"] == "queued"}
             for reason in reasons - printed_reasons:
                 context.warn(f"{job} waits: {reason}")
                 printed_reasons.add(reason)
@@ -42,18 +42,18 @@ def follow_to_end(context: Context, job: str, group: int) -> int:
     for execution in last_attempts:
         if execution["state"] != "success":
             context.warn(_describe_failure(execution))
-    return Exit.OK if success else _choose_exit_code(last_attempts)
+    return ExitCode.OK if success else _choose_exit_code(last_attempts)
 
 
 def _choose_exit_code(last_attempts: Iterable[Execution]) -> int:
     """Return the highest exit code of the failed executions, or `RUN_FAILED` if none of them has a code."""
     codes = [execution["exit_code"] or 0 for execution in last_attempts if execution["state"] == "failed"]
-    return max(codes, default=0) or Exit.RUN_FAILED
+    return max(codes, default=0) or ExitCode.RUN_FAILED
 
 
-def _print_interrupt_advice(context: Context, job: str, group: int, run: Iterable[Execution]) -> None:
+def _print_interrupt_advice(context: CommandContext, job: str, group: int, run: Iterable[Execution]) -> None:
     """Say that a run continues after Ctrl-C, or is still to come."""
-    if running := [execution["id"] for execution in run if execution["state"] in OPEN]:
+    if running := [execution["id"] for execution in run if execution["state"] in ACTIVE_STATES]:
         context.note(f"\ndkron: {job} keeps running\n  Follow it again: dkron job logs {job} --follow")
         for id in running:
             context.note(f"  End it: dkron execution kill {job} {id}")
@@ -65,7 +65,7 @@ def _describe_failure(execution: Execution) -> str:
     """Return how an execution without success ended: `backup failed on n1: exit code 3`."""
     where = f" on {execution['node_name']}" if execution["node_name"] else ""
     code = execution["exit_code"]
-    why = cause(execution) or ("" if code is None else f"exit code {code}")
+    why = describe_cause(execution) or ("" if code is None else f"exit code {code}")
     state = execution["state"].replace("_", " ")
     return f"{execution['job_name']} {state}{where}{': ' if why else ''}{why}"
 
@@ -80,7 +80,7 @@ def add_commands_to(group: Subcommands) -> None:
         "run",
         run_job,
         "run a job now",
-        more="The server stores the request, so it survives a change of leader.",
+        details="The server stores the request, so it survives a change of leader.",
         examples=["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"],
     )
     _add_run_arguments(run)
@@ -89,7 +89,7 @@ def add_commands_to(group: Subcommands) -> None:
         "trigger",
         run_job,
         "run a job now or at a later time, with a description",
-        more="A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents "
+        details="A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents "
         "it, and catch-up decides how late it can start. A run without --at starts regardless.",
         examples=[
             "dkron job trigger deploy --at 2026-11-27T03:00 --type deploy --param VERSION=1.2",
@@ -109,7 +109,7 @@ def add_commands_to(group: Subcommands) -> None:
 
 def _parse_future_time(text: str) -> str:
     """Parse the time of a run. Rejects `2h`, which means two hours ago for other commands."""
-    if (time := when(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
+    if (time := parse_time(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
         raise ArgumentTypeError(f"{text!r} is in the past: write +{text.strip()}")
     return time
 
@@ -122,8 +122,8 @@ def _parse_idempotency_key(text: str) -> str:
 
 def _add_run_arguments(command: ArgumentParser) -> None:
     command.add_argument("name", metavar="JOB")
-    add_pairs(command, "--env", "an environment variable for this run")
-    add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+    add_pair_option(command, "--env", "an environment variable for this run")
+    add_pair_option(command, "--param", "a parameter of the job", "NAME=VALUE")
     command.add_argument(
         "--idempotency-key",
         type=_parse_idempotency_key,
@@ -161,10 +161,10 @@ def add_commands(commands: Subcommands) -> None:
         examples=["dkron trigger cancel deploy 1795770000000612345"],
     )
     cancel.add_argument("job", metavar="JOB")
-    cancel.add_argument("group", metavar="RUN", type=count, help="the group that `dkron trigger list` shows")
+    cancel.add_argument("group", metavar="RUN", type=parse_count, help="the group that `dkron trigger list` shows")
 
 
-def run_job(context: Context, arguments: Namespace) -> int:
+def run_job(context: CommandContext, arguments: Namespace) -> int:
     trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
     # The key is chosen here, not by the client, so that an error can tell the user how to retry safely.
     key = arguments.idempotency_key or os.urandom(16).hex()
@@ -178,26 +178,26 @@ def run_job(context: Context, arguments: Namespace) -> int:
     if arguments.follow:
         return follow_to_end(context, arguments.name, group)
     if not arguments.wait:
-        then = f" at {show_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
+        then = f" at {format_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
         triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
-        context.output.done(triggered, f"Job {arguments.name} will run{then} as group {group}.")
-        return Exit.OK
+        context.output.print_result(triggered, f"Job {arguments.name} will run{then} as group {group}.")
+        return ExitCode.OK
     run = context.client.wait(arguments.name, group)
-    context.output.rows(run["executions"], execution_listing(datetime.now(UTC)), "")
-    return Exit.OK if run["success"] else Exit.RUN_FAILED
+    context.output.print_rows(run["executions"], build_execution_listing(datetime.now(UTC)), "")
+    return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
 
 
-def trigger_listing(now: datetime) -> Listing:
+def build_trigger_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", "job_name", whole=True),
-            Column("GROUP", lambda trigger: str(trigger["group"]), whole=True),
-            Column("AT", lambda trigger: show_time(trigger["at"])),
-            Column("", lambda trigger: show_relative(trigger["at"], now), rank=3),
-            Column("TYPE", "trigger_type", rank=1),
-            Column("BY", "triggered_by", rank=2),
-            Column("DESCRIPTION", "trigger_description", rank=4),
-            Column("ENVIRONMENT", lambda trigger: pairs(trigger["env"]), rank=5),
+            Column("JOB", "job_name", keep_whole=True),
+            Column("GROUP", lambda trigger: str(trigger["group"]), keep_whole=True),
+            Column("AT", lambda trigger: format_time(trigger["at"])),
+            Column("", lambda trigger: format_relative(trigger["at"], now), drop_rank=3),
+            Column("TYPE", "trigger_type", drop_rank=1),
+            Column("BY", "triggered_by", drop_rank=2),
+            Column("DESCRIPTION", "trigger_description", drop_rank=4),
+            Column("ENVIRONMENT", lambda trigger: format_pairs(trigger["env"]), drop_rank=5),
         ),
         (
             *("job_name", "group", "at", "trigger", "trigger_type", "triggered_by", "triggered_at"),
@@ -206,11 +206,11 @@ def trigger_listing(now: datetime) -> Listing:
     )
 
 
-def list_triggers(context: Context, arguments: Namespace) -> None:
+def list_triggers(context: CommandContext, arguments: Namespace) -> None:
     triggers = context.client.triggers(arguments.job)
-    context.output.rows(triggers, trigger_listing(context.now), "No pending triggers.")
+    context.output.print_rows(triggers, build_trigger_listing(context.now), "No pending triggers.")
 
 
-def cancel_trigger(context: Context, arguments: Namespace) -> None:
+def cancel_trigger(context: CommandContext, arguments: Namespace) -> None:
     cancelled = context.client.cancel_trigger(arguments.job, arguments.group)
-    context.output.done(cancelled, f"Cancelled group {arguments.group} of job {arguments.job}.")
+    context.output.print_result(cancelled, f"Cancelled group {arguments.group} of job {arguments.job}.")

@@ -2,37 +2,37 @@
 
 from __future__ import annotations
 
-from dkronpy.cluster.config.addresses import Address
+from dkronpy.cluster.config.addresses import HostPort
 from dkronpy.cluster.config.keys import (
     Backend,
-    ConfigError,
-    Group,
     JobDirRemove,
     LogFormat,
     LogLevel,
-    Profile,
+    NetworkProfile,
+    SettingGroup,
+    SettingsError,
     TakeOver,
 )
-from dkronpy.cluster.config.loading import Loaded, add_agent_arguments, load
-from dkronpy.cluster.config.settings import Settings, changes, reloaded
-from dkronpy.cluster.config.tokens import Scope, Token
+from dkronpy.cluster.config.loading import LoadedSettings, add_agent_arguments, load
+from dkronpy.cluster.config.settings import Settings, apply_reloadable, diff_settings
+from dkronpy.cluster.config.tokens import FileToken, TokenScope
 
 __all__ = [
-    "Address",
     "Backend",
-    "ConfigError",
-    "Group",
+    "FileToken",
+    "HostPort",
     "JobDirRemove",
-    "Loaded",
+    "LoadedSettings",
     "LogFormat",
     "LogLevel",
-    "Profile",
-    "Scope",
+    "NetworkProfile",
+    "SettingGroup",
     "Settings",
+    "SettingsError",
     "TakeOver",
-    "Token",
+    "TokenScope",
     "add_agent_arguments",
-    "changes",
+    "apply_reloadable",
+    "diff_settings",
     "load",
-    "reloaded",
 ]

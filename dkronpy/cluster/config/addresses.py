@@ -19,7 +19,9 @@ from dkronpy.util.net.sockets import ALL_IPV4
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-FORMS = "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
+ADDRESS_SYNTAX_HINT = (
+    "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
+)
 
 _SIOCGIFADDR = 0x8915
 _ROUTE_UP_FLAG = 0x1
@@ -34,7 +36,7 @@ _TEMPLATE_PATTERN = re.compile(r"\{\{-?\s*(?P<function>\w*)(?:\s+[\"'](?P<argume
 
 
 @dataclass(frozen=True, slots=True)
-class Address:
+class HostPort:
     """A host (a name, or an IP address without brackets) and a port."""
 
     host: str
@@ -44,44 +46,44 @@ class Address:
         return join_host_port(self.host, self.port)
 
     @property
-    def loopback(self) -> bool:
+    def is_loopback(self) -> bool:
         """Whether only this machine can reach the address. Names other than localhost never count, as DNS may
         change."""
         ip = _parse_ip(self.host)
         return self.host.lower().rstrip(".") == "localhost" if ip is None else ip.is_loopback
 
     @property
-    def unspecified(self) -> bool:
+    def is_unspecified(self) -> bool:
         """Whether the address stands for all interfaces."""
         ip = _parse_ip(self.host)
         return ip is not None and ip.is_unspecified
 
 
-def parse_address(text: str, default_port: int) -> Address:
+def parse_address(text: str, default_port: int) -> HostPort:
     """Parse an address; a missing host means all IPv4 interfaces.
 
     Raises ValueError for an invalid address, and for a template that matches no address of this machine."""
     expanded = _TEMPLATE_PATTERN.sub(lambda template: join_host_port(_resolve_template(template), None), text).strip()
     if _parse_ip(expanded) is not None:
-        return Address(expanded, default_port)
+        return HostPort(expanded, default_port)
     match = _ADDRESS_PATTERN.fullmatch(expanded)
     if match is None or not expanded:
-        raise ValueError(f'"{text}" is not an address: {FORMS}')
+        raise ValueError(f'"{text}" is not an address: {ADDRESS_SYNTAX_HINT}')
     if match["ipv6"] is not None and not isinstance(_parse_ip(match["ipv6"]), IPv6Address):
-        raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {FORMS}')
+        raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {ADDRESS_SYNTAX_HINT}')
     host = match["ipv6"] or match["host"] or ALL_IPV4
     if (
         match["ipv6"] is None
         and _parse_ip(host) is None
         and (host.replace(".", "").isdigit() or not _HOST_NAME_PATTERN.fullmatch(host))
     ):
-        raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {FORMS}')
+        raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {ADDRESS_SYNTAX_HINT}')
     port = match["port"]
     if port is None:
-        return Address(host, default_port)
+        return HostPort(host, default_port)
     if not (port.isascii() and port.isdigit() and len(port) <= 5 and int(port) <= 65535):
         raise ValueError(f'"{text}": the port must be a number from 0 to 65535, not "{port}"')
-    return Address(host, int(port))
+    return HostPort(host, int(port))
 
 
 def reachable_ip(preferred: int = 4) -> str | None:

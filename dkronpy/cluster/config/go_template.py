@@ -53,7 +53,7 @@ _LAYOUT_FORMATTERS: Final[dict[str, Callable[[datetime], str]]] = {
 _LAYOUT_PATTERN: Final = re.compile("|".join([r"[.,]0+(?!\d)", r"[.,]9+(?!\d)", *map(re.escape, _LAYOUT_FORMATTERS)]))
 
 
-class GoTime:
+class TemplateTime:
     """A time that prints as it would in Go. None stands for Go's zero time."""
 
     def __init__(self, ns: TimeNs | None) -> None:
@@ -84,7 +84,7 @@ class GoTime:
 #   {{- …}} and {{… -}}                          an action that trims the whitespace before or after it
 #   {{/* … */}}                                  a comment
 
-FIELDS: Final = (
+TEMPLATE_FIELDS: Final = (
     "Report", "JobName", "ReportingNode", "StartTime", "FinishedAt", "Success", "NodeName", "Output"
 )  # fmt: skip
 _TIME_FIELDS: Final = ("StartTime", "FinishedAt")
@@ -96,7 +96,7 @@ _OPERAND_PATTERN: Final = re.compile(rf"\s*(?:\.(\w+)(?:\.Format\s+({_STRING_REG
 _WHITESPACE: Final = " \t\r\n"
 
 
-Fields = Callable[[str], str | GoTime]
+FieldGetter = Callable[[str], str | TemplateTime]
 """Returns the value of a field."""
 
 
@@ -108,11 +108,11 @@ class _Value:
     text: str = ""
     """The constant, or the layout if the field is a time."""
 
-    def get(self, get_field: Fields) -> str:
+    def get(self, get_field: FieldGetter) -> str:
         if not self.field:
             return self.text
         result = get_field(self.field)
-        return result.format(self.text) if self.text and isinstance(result, GoTime) else str(result)
+        return result.format(self.text) if self.text and isinstance(result, TemplateTime) else str(result)
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,7 @@ class _Conditional:
     then: tuple[_Part, ...]
     other: tuple[_Part, ...]
 
-    def parts(self, get_field: Fields) -> tuple[_Part, ...]:
+    def parts(self, get_field: FieldGetter) -> tuple[_Part, ...]:
         """Return the parts that apply."""
         first, *others = (operand.get(get_field) for operand in self.operands)
         match self.operator:
@@ -141,17 +141,17 @@ _Part = str | _Value | _Conditional
 
 
 @dataclass(frozen=True, slots=True)
-class Template:
+class GoTemplate:
     """A parsed template."""
 
     parts: tuple[_Part, ...]
 
-    def render(self, get_field: Fields, escape: Callable[[str], str] = str) -> str:
+    def render(self, get_field: FieldGetter, escape: Callable[[str], str] = str) -> str:
         """Return the text. `escape` is applied to each value that is inserted."""
         return "".join(_render(self.parts, get_field, escape))
 
 
-def _render(parts: tuple[_Part, ...], get_field: Fields, escape: Callable[[str], str]) -> Iterator[str]:
+def _render(parts: tuple[_Part, ...], get_field: FieldGetter, escape: Callable[[str], str]) -> Iterator[str]:
     for part in parts:
         match part:
             case str():
@@ -163,13 +163,13 @@ def _render(parts: tuple[_Part, ...], get_field: Fields, escape: Callable[[str],
 
 
 @lru_cache(maxsize=16)
-def parse(text: str) -> Template:
+def parse_go_template(text: str) -> GoTemplate:
     """Parse a template. Raises ValueError, which says what is allowed."""
     tokens = _tokenize(text)
     parts, end = _parse_block(tokens)
     if end:
         raise ValueError(f"{{{{{end}}}}} has no {{{{if …}}}} before it")
-    return Template(parts)
+    return GoTemplate(parts)
 
 
 def _tokenize(text: str) -> Iterator[tuple[str, str]]:
@@ -230,7 +230,11 @@ def _parse_operands(text: str) -> tuple[_Value, ...]:
     position = 0
     while text[position:].strip(_WHITESPACE):
         match = _OPERAND_PATTERN.match(text, position)
-        if match is None or (match[1] and match[1] not in FIELDS) or (match[2] and match[1] not in _TIME_FIELDS):
+        if (
+            match is None
+            or (match[1] and match[1] not in TEMPLATE_FIELDS)
+            or (match[2] and match[1] not in _TIME_FIELDS)
+        ):
             raise _unsupported(text)
         operands.append(_Value(match[1] or "", _parse_string(match[2] or match[3])))
         position = match.end()
@@ -248,7 +252,7 @@ def _parse_string(text: str | None) -> str:
 
 
 def _unsupported(action: str) -> ValueError:
-    fields = ", ".join(f"{{{{.{name}}}}}" for name in FIELDS)
+    fields = ", ".join(f"{{{{.{name}}}}}" for name in TEMPLATE_FIELDS)
     return ValueError(
         f"{{{{{action.strip()}}}}} is not supported: use {fields}, "
         '{{.StartTime.Format "…"}} or {{if eq .Success "true"}}…{{else}}…{{end}}'

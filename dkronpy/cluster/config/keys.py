@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING
 
-from dkronpy.util.logs import one_line
+from dkronpy.util.logs import escape_unprintable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 # ---- The description of a setting, and its names in flags, the environment and files.
 
 
-class ConfigError(Exception):
+class SettingsError(Exception):
     """An invalid configuration. One line per problem says where it is and what is allowed."""
 
     def __init__(self, problems: Iterable[str]) -> None:
-        super().__init__("\n".join(map(one_line, problems)))
+        super().__init__("\n".join(map(escape_unprintable, problems)))
 
 
 class ValueKind(Enum):
@@ -47,7 +47,7 @@ class ValueKind(Enum):
     """Several `name:value`, like a list. A comma only separates two of them if a name follows it."""
 
 
-class Group(Enum):
+class SettingGroup(Enum):
     """The headings of the help and the documentation."""
 
     NODE = "node"
@@ -62,48 +62,48 @@ class Group(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class About:
+class SettingInfo:
     """The help for a setting."""
 
-    group: Group
+    group: SettingGroup
     placeholder: str
-    meaning: str
+    description: str
     default: str = ""
     """Describes a default that is computed."""
     reloadable: bool = False
     """Whether a running node applies a change on SIGHUP."""
     flag: str = ""
     """The flag's name if it differs from the field's."""
-    older: str = ""
+    legacy_name: str = ""
     """The name in earlier versions of Dkron, which works everywhere, too."""
     kind: ValueKind | None = None
     """The form of the value if the field's type doesn't say it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
+class SettingKey:
     """A setting's names: `name` in a file, `--flag`, and `variable` in the environment."""
 
     name: str
     flag: str
     kind: ValueKind
-    about: About
+    info: SettingInfo
     default: str
 
     @property
     def variable(self) -> str:
-        return variable(self.flag)
+        return variable_name(self.flag)
 
 
-PREFIX = "DKRON_"
+VARIABLE_PREFIX = "DKRON_"
 
 
-def variable(flag: str) -> str:
+def variable_name(flag: str) -> str:
     """Return the environment variable for a flag."""
-    return PREFIX + flag.upper().replace("-", "_")
+    return VARIABLE_PREFIX + flag.upper().replace("-", "_")
 
 
-def suggestion(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
+def did_you_mean(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
     """Return ` (did you mean …?)` if an allowed name is similar to `wrong`, or is the only name that contains it as a
     word. Otherwise return an empty string."""
     folded = {name.lower(): name for name in allowed}
@@ -139,7 +139,7 @@ _IGNORED_BY_REASON = {
     "dkronpy never reports usage": ["disable-usage-stats"],
     "dkronpy has no such mode": ["devmode"],
 }
-IGNORED: dict[str, str] = {name: reason for reason, names in _IGNORED_BY_REASON.items() for name in names}
+IGNORED_SETTINGS: dict[str, str] = {name: reason for reason, names in _IGNORED_BY_REASON.items() for name in names}
 """Why each key has no effect."""
 IGNORED_SWITCHES = frozenset(
     [
@@ -185,7 +185,7 @@ class JobDirRemove(StrEnum):
     """Delete the job and its history."""
 
 
-class Profile(StrEnum):
+class NetworkProfile(StrEnum):
     """The timing of gossip."""
 
     LAN = "lan"

@@ -11,14 +11,14 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, BaseModel, Field
 
 from dkronpy.cluster.config import values
-from dkronpy.cluster.config.keys import About, Group, ValueKind
+from dkronpy.cluster.config.keys import SettingGroup, SettingInfo, ValueKind
 from dkronpy.cluster.config.values import OptionalPath
 from dkronpy.core.values.units import DurationNs, parse_duration
 
 # ---- The settings of notifications and reports. All of them are part of `Settings`.
 
 SMTP_PORT = 25
-_notification_info = partial(About, Group.NOTIFICATIONS, reloadable=True)
+_notification_info = partial(SettingInfo, SettingGroup.NOTIFICATIONS, reloadable=True)
 
 
 class NotificationSettings(BaseModel):
@@ -27,8 +27,8 @@ class NotificationSettings(BaseModel):
     notify_after: Annotated[
         DurationNs,
         values.duration(0),
-        About(
-            Group.NOTIFICATIONS,
+        SettingInfo(
+            SettingGroup.NOTIFICATIONS,
             "DURATION",
             "how long to wait after a failure for others, so that one message can report them together",
         ),
@@ -36,8 +36,8 @@ class NotificationSettings(BaseModel):
     public_url: Annotated[
         str,
         values.web_address,
-        About(
-            Group.NOTIFICATIONS,
+        SettingInfo(
+            SettingGroup.NOTIFICATIONS,
             "URL",
             "where people reach the dashboard, without its /ui/; notifications link to it",
             "none",
@@ -47,8 +47,8 @@ class NotificationSettings(BaseModel):
     heartbeat_url: Annotated[
         str,
         values.secret_url,
-        About(
-            Group.NOTIFICATIONS,
+        SettingInfo(
+            SettingGroup.NOTIFICATIONS,
             "URL",
             "a monitor's URL that the leader calls each minute while the cluster schedules; set it on every server, in "
             "the environment or a file",
@@ -67,7 +67,7 @@ class NotificationSettings(BaseModel):
     ] = ""
     mail_port: Annotated[
         int,
-        values.whole(0, 65535),
+        values.integer(0, 65535),
         AfterValidator(lambda port: port or SMTP_PORT),
         _notification_info("PORT", "the port of the mail server; 0 means 25"),
     ] = SMTP_PORT
@@ -103,7 +103,7 @@ class NotificationSettings(BaseModel):
     webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "where to POST a report after each execution", "none", older="webhook-url"),
+        _notification_info("URL", "where to POST a report after each execution", "none", legacy_name="webhook-url"),
     ] = Field(default="", repr=False)
     webhook_payload: Annotated[
         str,
@@ -116,13 +116,15 @@ class NotificationSettings(BaseModel):
         tuple[tuple[str, str], ...],
         values.headers,
         _notification_info(
-            "NAME:VALUE", "a header of that request; repeatable", older="webhook-header", kind=ValueKind.HEADERS
+            "NAME:VALUE", "a header of that request; repeatable", legacy_name="webhook-header", kind=ValueKind.HEADERS
         ),
     ] = Field(default=(), repr=False)
     pre_webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "where to POST a report when an execution starts", "none", older="pre-webhook-url"),
+        _notification_info(
+            "URL", "where to POST a report when an execution starts", "none", legacy_name="pre-webhook-url"
+        ),
     ] = Field(default="", repr=False)
     pre_webhook_payload: Annotated[
         str,
@@ -135,7 +137,10 @@ class NotificationSettings(BaseModel):
         tuple[tuple[str, str], ...],
         values.headers,
         _notification_info(
-            "NAME:VALUE", "a header of that request; repeatable", older="pre-webhook-header", kind=ValueKind.HEADERS
+            "NAME:VALUE",
+            "a header of that request; repeatable",
+            legacy_name="pre-webhook-header",
+            kind=ValueKind.HEADERS,
         ),
     ] = Field(default=(), repr=False)
     cronitor_endpoint: Annotated[
@@ -148,7 +153,7 @@ class NotificationSettings(BaseModel):
 # ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers. All of them are part of
 # `Settings`.
 
-_sign_in_info = partial(About, Group.SIGN_IN, reloadable=True)
+_sign_in_info = partial(SettingInfo, SettingGroup.SIGN_IN, reloadable=True)
 
 
 class SignInSettings(BaseModel):
@@ -223,7 +228,7 @@ class SignInSettings(BaseModel):
     ] = parse_duration("12h")
 
     @property
-    def knows_people(self) -> bool:
+    def has_sign_in(self) -> bool:
         """Whether users can sign in, in which case anonymous requests are rejected."""
         return bool(self.oidc_issuer or self.auth_proxy_header)
 

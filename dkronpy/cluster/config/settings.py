@@ -12,29 +12,29 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
 
 from dkronpy.cluster.config import values
-from dkronpy.cluster.config.addresses import Address, parse_address, reachable_ip
+from dkronpy.cluster.config.addresses import HostPort, parse_address, reachable_ip
 from dkronpy.cluster.config.keys import (
     BACKEND_ALIASES,
-    About,
     Backend,
-    Group,
     JobDirRemove,
-    Key,
     LogFormat,
     LogLevel,
-    Profile,
+    NetworkProfile,
+    SettingGroup,
+    SettingInfo,
+    SettingKey,
     TakeOver,
     ValueKind,
 )
 from dkronpy.cluster.config.sections import NotificationSettings, SignInSettings
-from dkronpy.cluster.config.tokens import Token
+from dkronpy.cluster.config.tokens import FileToken
 from dkronpy.cluster.config.values import OptionalPath, Switch
-from dkronpy.cluster.discovery.providers import Lookup
-from dkronpy.core.model.nodes.limits import parse_command
-from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.cluster.discovery.providers import ProviderLookup
+from dkronpy.core.model.nodes.limits import parse_allowed_command
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.values.units import DurationNs, format_duration, parse_duration, parse_size
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE
+from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,20 +46,20 @@ GOSSIP_PORT = 8946
 RPC_PORT = 6868
 METRICS_PORT = 8947
 STATSD_PORT = 8125
-MIN_ETCD_QUOTA = parse_size("1GB")
+MIN_ETCD_QUOTA_BYTES = parse_size("1GB")
 """The history's replication log may take 256 MB in etcd, and old revisions as much again."""
-MIN_LOST_AFTER = parse_duration("10s")
+MIN_LOST_AFTER_NS = parse_duration("10s")
 """A node that has lost contact may start runs for this long, so no run counts as lost earlier."""
-MIN_STANDBY_AFTER = parse_duration("10s")
+MIN_STANDBY_AFTER_NS = parse_duration("10s")
 """A cluster may be without a leader for nearly this long when one fails."""
 
-_node_info = partial(About, Group.NODE)
-_network_info = partial(About, Group.NETWORK)
-_security_info = partial(About, Group.SECURITY)
-_cluster_info = partial(About, Group.CLUSTER)
-_storage_info = partial(About, Group.STORAGE)
-_logging_info = partial(About, Group.LOGGING)
-_metrics_info = partial(About, Group.METRICS)
+_node_info = partial(SettingInfo, SettingGroup.NODE)
+_network_info = partial(SettingInfo, SettingGroup.NETWORK)
+_security_info = partial(SettingInfo, SettingGroup.SECURITY)
+_cluster_info = partial(SettingInfo, SettingGroup.CLUSTER)
+_storage_info = partial(SettingInfo, SettingGroup.STORAGE)
+_logging_info = partial(SettingInfo, SettingGroup.LOGGING)
+_metrics_info = partial(SettingInfo, SettingGroup.METRICS)
 
 
 def _default_history(data: dict[str, Any]) -> str:
@@ -67,12 +67,12 @@ def _default_history(data: dict[str, Any]) -> str:
     return f"sqlite:{data['data_dir'] / 'history.db'}" if embedded else "store"
 
 
-def _default_advertise(data: dict[str, Any]) -> Address:
+def _default_advertise(data: dict[str, Any]) -> HostPort:
     """Return `bind_addr`, or this machine's likeliest address if that stands for all interfaces."""
-    bind: Address = data["bind_addr"]
-    if not bind.unspecified:
+    bind: HostPort = data["bind_addr"]
+    if not bind.is_unspecified:
         return bind
-    return Address(reachable_ip(4 if bind.host == ALL_IPV4 else 6) or bind.host, bind.port)
+    return HostPort(reachable_ip(4 if bind.host == ALL_IPV4 else 6) or bind.host, bind.port)
 
 
 def etcd_port_for(rpc_port: int) -> int:
@@ -81,7 +81,7 @@ def etcd_port_for(rpc_port: int) -> int:
 
 
 def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
-    bind: Address = info.data.get("bind_addr", Address("", GOSSIP_PORT))
+    bind: HostPort = info.data.get("bind_addr", HostPort("", GOSSIP_PORT))
     return parse_address(value, bind.port) if isinstance(value, str) else value
 
 
@@ -114,28 +114,28 @@ class Settings(SignInSettings, NotificationSettings):
     datacenter: Annotated[str, values.name, _node_info("NAME", "the node's data centre, also its tag dc")] = "dc1"
 
     http_addr: Annotated[
-        Address, values.address(HTTP_PORT), _network_info("ADDR", "where a server's HTTP API listens")
-    ] = Address("127.0.0.1", HTTP_PORT)
+        HostPort, values.address(HTTP_PORT), _network_info("ADDR", "where a server's HTTP API listens")
+    ] = HostPort("127.0.0.1", HTTP_PORT)
     bind_addr: Annotated[
-        Address,
+        HostPort,
         values.address(GOSSIP_PORT),
         _network_info("ADDR", "where gossip listens; RPC listens on the same host"),
-    ] = Address("127.0.0.1", GOSSIP_PORT)
+    ] = HostPort("127.0.0.1", GOSSIP_PORT)
     advertise_addr: Annotated[
-        Address,
+        HostPort,
         BeforeValidator(_parse_advertise),
         _network_info("ADDR", "where other nodes reach this node's gossip", "bind-addr, or this machine's address"),
     ] = Field(default_factory=_default_advertise)
-    rpc_port: Annotated[int, values.whole(0, 65535), _network_info("PORT", "where RPC listens")] = RPC_PORT
+    rpc_port: Annotated[int, values.integer(0, 65535), _network_info("PORT", "where RPC listens")] = RPC_PORT
     advertise_rpc_port: Annotated[
         int,
-        values.whole(0, 65535),
+        values.integer(0, 65535),
         AfterValidator(lambda port, info: port or info.data.get("rpc_port", 0)),
         _network_info("PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
     ] = Field(default=0, validate_default=True)
     etcd_port: Annotated[
         int,
-        values.whole(1, 65535),
+        values.integer(1, 65535),
         _network_info("PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
     ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
 
@@ -179,7 +179,7 @@ class Settings(SignInSettings, NotificationSettings):
     allow_unencrypted: Annotated[Switch, _security_info("", "accept other nodes without a key")] = False
     allow_su: Annotated[
         tuple[str, ...] | None,
-        values.allowed(values.check_user),
+        values.allow_list(values.check_user),
         _security_info(
             "USER",
             "the users as which jobs may run on this node; repeatable; * fits any text; none: only the agent's user",
@@ -190,7 +190,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = None
     allow_executors: Annotated[
         tuple[str, ...] | None,
-        values.allowed(values.check_executor),
+        values.allow_list(values.check_executor),
         _security_info(
             "NAME",
             "the executors that this node runs, such as shell; repeatable; none: it runs no jobs",
@@ -201,7 +201,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = None
     allow_commands: Annotated[
         tuple[str, ...] | None,
-        values.allowed(parse_command),
+        values.allow_list(parse_allowed_command),
         _security_info(
             "COMMAND",
             "a command that this node runs, as in docs/security.md; repeatable; none: no command",
@@ -223,12 +223,12 @@ class Settings(SignInSettings, NotificationSettings):
     ] = False
 
     join: Annotated[
-        tuple[Address, ...],
+        tuple[HostPort, ...],
         values.peers(GOSSIP_PORT),
         _cluster_info("ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
     ] = ()
     retry_join: Annotated[
-        tuple[Address | Lookup, ...],
+        tuple[HostPort | ProviderLookup, ...],
         values.peers(GOSSIP_PORT, providers=True),
         _cluster_info(
             "ADDR",
@@ -242,20 +242,20 @@ class Settings(SignInSettings, NotificationSettings):
     ] = parse_duration("30s")
     retry_max: Annotated[
         int,
-        values.whole(0, 10**9),
+        values.integer(0, 10**9),
         _cluster_info("NUMBER", "how many attempts retry-join makes before it gives up; 0 means no limit"),
     ] = 0
     bootstrap_expect: Annotated[
         int,
-        values.whole(0, 1000),
+        values.integer(0, 1000),
         _cluster_info("NUMBER", "how many servers must be present before they elect the first leader"),
     ] = 0
     profile: Annotated[
-        Profile, values.choice(Profile), _cluster_info("NAME", "the timing of gossip: lan, wan or local")
-    ] = Profile.LAN
+        NetworkProfile, values.choice(NetworkProfile), _cluster_info("NAME", "the timing of gossip: lan, wan or local")
+    ] = NetworkProfile.LAN
     lost_after: Annotated[
         DurationNs,
-        values.duration(MIN_LOST_AFTER),
+        values.duration(MIN_LOST_AFTER_NS),
         _cluster_info("DURATION", "how long a node may be out of contact before its runs count as lost; at least 10s"),
     ] = parse_duration("2m")
     standby_of: Annotated[
@@ -321,7 +321,7 @@ class Settings(SignInSettings, NotificationSettings):
         "etcd"
     )
     etcd_quota: Annotated[
-        int, values.size(MIN_ETCD_QUOTA), _storage_info("SIZE", "how large that etcd's file may grow", "4GB")
+        int, values.size(MIN_ETCD_QUOTA_BYTES), _storage_info("SIZE", "how large that etcd's file may grow", "4GB")
     ] = parse_size("4GB")
     backend_machine: Annotated[
         tuple[str, ...],
@@ -377,36 +377,38 @@ class Settings(SignInSettings, NotificationSettings):
     ] = None
     retention_count: Annotated[
         int,
-        values.limit(values.parse_count, values.MAX_COUNT),
+        values.retention_limit(values.parse_count, values.UNLIMITED_RUNS),
         _storage_info("NUMBER", "how many executions of each job the history keeps, or none"),
     ] = 1000
     retention_age: Annotated[
         DurationNs | None,
-        values.age,
+        values.retention_age,
         _storage_info("DURATION", "how long the history keeps executions, or none", "none"),
     ] = None
     retention_size: Annotated[
         int | None,
-        values.limit(parse_size),
+        values.retention_limit(parse_size),
         _storage_info("SIZE", "how much output of each job the history keeps, such as 500MB, or none", "none"),
     ] = None
     retention_failed_count: Annotated[
         int | None,
-        values.limit(values.parse_count),
+        values.retention_limit(values.parse_count),
         _storage_info("NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
     ] = None
     retention_failed_age: Annotated[
         DurationNs | None,
-        values.age,
+        values.retention_age,
         _storage_info("DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
     ] = None
     retention_output: Annotated[
         int,
-        values.limit(parse_size, NO_LIMIT),
+        values.retention_limit(parse_size, UNLIMITED_AGE_OR_SIZE),
         _storage_info("SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
     ] = 256_000
     retention_activity: Annotated[
-        DurationNs | None, values.age, _storage_info("DURATION", "how long the history keeps the audit log, or none")
+        DurationNs | None,
+        values.retention_age,
+        _storage_info("DURATION", "how long the history keeps the audit log, or none"),
     ] = parse_duration("365d")
 
     log_level: Annotated[
@@ -433,7 +435,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = ""
 
     metrics_addr: Annotated[
-        Address | None,
+        HostPort | None,
         values.optional_address(METRICS_PORT),
         _metrics_info(
             "ADDR",
@@ -457,12 +459,12 @@ class Settings(SignInSettings, NotificationSettings):
         Switch, _metrics_info("", "also serve the jobs' metrics under the names of dsari's exporter")
     ] = False
     statsd_addr: Annotated[
-        Address | None,
+        HostPort | None,
         values.optional_peer(STATSD_PORT),
         _metrics_info("ADDR", "send metrics to this statsd, by UDP; the default port is 8125"),
     ] = None
     dog_statsd_addr: Annotated[
-        Address | None,
+        HostPort | None,
         values.optional_peer(STATSD_PORT),
         _metrics_info("ADDR", "send metrics with tags to this DogStatsD"),
     ] = None
@@ -472,7 +474,7 @@ class Settings(SignInSettings, NotificationSettings):
         _metrics_info("NAME:VALUE", "add this tag to everything sent to DogStatsD; repeatable"),
     ] = ()
 
-    tokens: tuple[Token, ...] = ()
+    tokens: tuple[FileToken, ...] = ()
     """The tokens in `http_token_file`."""
 
     @model_validator(mode="after")
@@ -484,13 +486,13 @@ class Settings(SignInSettings, NotificationSettings):
 
     def _conflicts(self) -> Iterator[str]:
         """Yield a problem for each set of settings that don't work together."""
-        if self.advertise_addr.unspecified:
+        if self.advertise_addr.is_unspecified:
             yield (
                 f"advertise-addr {self.advertise_addr}: other nodes can't reach that: "
                 "add --advertise-addr with an address of this machine"
             )
-        open_http = self.server and not self.http_addr.loopback
-        authenticates = self.http_token_file or self.http_client_ca_file or self.demands_sign_in
+        open_http = self.server and not self.http_addr.is_loopback
+        authenticates = self.http_token_file or self.http_client_ca_file or self.requires_authentication
         if open_http and not (authenticates or self.allow_unauthenticated):
             yield (
                 f"http-addr {self.http_addr} is open to other machines: add --http-token-file FILE to require tokens, "
@@ -501,7 +503,7 @@ class Settings(SignInSettings, NotificationSettings):
         if self.http_client_ca_file is not None and self.http_cert_file is None:
             yield "http-client-ca-file: add http-cert-file and http-key-file, or remove it"
         yield from self.sign_in_conflicts()
-        if not (self.bind_addr.loopback or self.encrypt or self.allow_unencrypted):
+        if not (self.bind_addr.is_loopback or self.encrypt or self.allow_unencrypted):
             yield (
                 f"bind-addr {self.bind_addr} (gossip and RPC) is open to other machines: "
                 "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone"
@@ -528,15 +530,15 @@ class Settings(SignInSettings, NotificationSettings):
             yield "rpc-tls-optional: add rpc-cert-file, rpc-key-file and rpc-ca-file, or remove it"
         if (self.standby_token or self.standby_after) and not self.standby_of:
             yield "standby-token and standby-after: add standby-of, or remove them"
-        if 0 < self.standby_after < MIN_STANDBY_AFTER:
+        if 0 < self.standby_after < MIN_STANDBY_AFTER_NS:
             yield f"standby-after {format_duration(self.standby_after)} is too short: it must be at least 10s"
         if self.dog_statsd_tags and self.dog_statsd_addr is None:
             yield "dog-statsd-tags: add dog-statsd-addr, or remove them"
 
     @property
-    def demands_sign_in(self) -> bool:
+    def requires_authentication(self) -> bool:
         """Whether HTTP requests need a token or a user who has signed in."""
-        return bool(self.tokens) or self.knows_people
+        return bool(self.tokens) or self.has_sign_in
 
     @property
     def http_host(self) -> str:
@@ -555,7 +557,7 @@ class Settings(SignInSettings, NotificationSettings):
     @property
     def bind_host(self) -> str:
         """The host on which gossip and RPC listen. 0.0.0.0 is extended to IPv6 if the advertised address is IPv6."""
-        return EVERYWHERE if self.bind_addr.host == ALL_IPV4 and ":" in self.advertise_host else self.bind_addr.host
+        return ALL_INTERFACES if self.bind_addr.host == ALL_IPV4 and ":" in self.advertise_host else self.bind_addr.host
 
     @property
     def bind_port(self) -> int:
@@ -575,9 +577,9 @@ class Settings(SignInSettings, NotificationSettings):
         return join_host_port(self.advertise_host, self.advertise_rpc_port)
 
     @property
-    def lookups(self) -> list[Lookup]:
+    def lookups(self) -> list[ProviderLookup]:
         """The entries of `retry-join` that find nodes through a discovery provider, such as a cloud's API."""
-        return [entry for entry in self.retry_join if isinstance(entry, Lookup)]
+        return [entry for entry in self.retry_join if isinstance(entry, ProviderLookup)]
 
     @property
     def history_file(self) -> Path | None:
@@ -592,7 +594,7 @@ class Settings(SignInSettings, NotificationSettings):
         return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
 
 
-def _kind(field: FieldInfo, about: About) -> ValueKind:
+def _kind(field: FieldInfo, about: SettingInfo) -> ValueKind:
     if about.kind is not None:
         return about.kind
     if field.annotation is bool:
@@ -601,7 +603,7 @@ def _kind(field: FieldInfo, about: About) -> ValueKind:
     return kinds.get(get_origin(field.annotation), ValueKind.ONE)
 
 
-def _default_text(field: FieldInfo, about: About) -> str:
+def _default_text(field: FieldInfo, about: SettingInfo) -> str:
     """Return a field's default as users write it."""
     default = field.default
     if about.default:
@@ -613,30 +615,34 @@ def _default_text(field: FieldInfo, about: About) -> str:
     return format_duration(default) if about.placeholder == "DURATION" else str(default)
 
 
-def _keys() -> dict[str, Key]:
-    keys: dict[str, Key] = {}
+def _keys() -> dict[str, SettingKey]:
+    keys: dict[str, SettingKey] = {}
     for field_name, field in Settings.model_fields.items():
         for about in field.metadata:
-            if isinstance(about, About):
+            if isinstance(about, SettingInfo):
                 name = field_name.replace("_", "-")
-                keys[name] = Key(name, about.flag or name, _kind(field, about), about, _default_text(field, about))
+                keys[name] = SettingKey(
+                    name, about.flag or name, _kind(field, about), about, _default_text(field, about)
+                )
     return keys
 
 
-KEYS: dict[str, Key] = _keys()
+SETTING_KEYS: dict[str, SettingKey] = _keys()
 """Every key by its name in a file, in the order of the settings."""
 
 
-def changes(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
+def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
     """Return the keys whose values differ: those that a running node applies at once, and those that need a restart."""
-    differing = {name for name in KEYS if getattr(old, name.replace("-", "_")) != getattr(new, name.replace("-", "_"))}
+    differing = {
+        name for name in SETTING_KEYS if getattr(old, name.replace("-", "_")) != getattr(new, name.replace("-", "_"))
+    }
     if old.tokens != new.tokens:
         differing.add("http-token-file")
-    reloadable = frozenset(name for name in differing if KEYS[name].about.reloadable)
+    reloadable = frozenset(name for name in differing if SETTING_KEYS[name].info.reloadable)
     return reloadable, frozenset(differing) - reloadable
 
 
-def reloaded(old: Settings, new: Settings) -> Settings:
+def apply_reloadable(old: Settings, new: Settings) -> Settings:
     """Return the old settings with the new values of those that a running node can change."""
-    names = ["tokens", *(name.replace("-", "_") for name, key in KEYS.items() if key.about.reloadable)]
+    names = ["tokens", *(name.replace("-", "_") for name, key in SETTING_KEYS.items() if key.info.reloadable)]
     return old.model_copy(update={name: getattr(new, name) for name in names})

@@ -9,10 +9,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
 
-from dkronpy.cluster.config.keys import IGNORED, IGNORED_SWITCHES, PREFIX, Key, ValueKind, suggestion, variable
-from dkronpy.cluster.discovery.lines import entries, is_line
+from dkronpy.cluster.config.keys import (
+    IGNORED_SETTINGS,
+    IGNORED_SWITCHES,
+    VARIABLE_PREFIX,
+    SettingKey,
+    ValueKind,
+    did_you_mean,
+    variable_name,
+)
+from dkronpy.cluster.discovery.lines import is_provider_line, split_entries
 from dkronpy.core.values.scalars import as_text
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import read_text
 
 if TYPE_CHECKING:
@@ -20,13 +28,13 @@ if TYPE_CHECKING:
 
 # ---- Values stay text, because YAML would misread `8:30`, `no` or `0012`. Each setting has its own parser.
 
-SUFFIXES: Final = (".yml", ".yaml", ".json", ".toml")
+CONFIG_SUFFIXES: Final = (".yml", ".yaml", ".json", ".toml")
 
 
 def read_config(path: Path) -> object:
     """Return the content of a file in the format of its suffix. Raises OSError, and ValueError with the place in the
     file."""
-    return parse_one(read_text(path), path.suffix.lower())
+    return parse_single_document(read_text(path), path.suffix.lower())
 
 
 def scalar_text(value: object) -> str:
@@ -36,7 +44,7 @@ def scalar_text(value: object) -> str:
     return "" if value is None else str(as_text(value))
 
 
-def unquoted(text: str) -> str:
+def strip_quotes(text: str) -> str:
     """Return a value without the blanks and quotes around it. Docker keeps the quotes of an --env-file, and of
     `NAME="value"` in a list of a compose file."""
     text = text.strip()
@@ -46,7 +54,7 @@ def unquoted(text: str) -> str:
 
 # ---- Read values as text from the command line, the environment and a file, each with its source.
 
-OTHER_SUFFIXES = (".hcl", ".properties")
+UNSUPPORTED_SUFFIXES = (".hcl", ".properties")
 """Dkron reads these too; dkronpy does not."""
 
 _NON_SETTING_VARIABLES = frozenset(
@@ -65,35 +73,38 @@ _SERVICE_URL_PATTERN = re.compile(r"(tcp|udp|sctp)://.*")
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class RawSetting:
     """A key's value as text, or as a list of texts for lists and tags, and where it was found."""
 
     value: str | list[str]
-    where: str
+    source: str
 
 
 @dataclass(slots=True)
-class Findings:
+class ConfigDiagnostics:
     """Problems and warnings, collected while reading."""
 
     problems: list[str] = field(default_factory=list[str])
     warnings: list[str] = field(default_factory=list[str])
 
-    def ignored(self, name: str, source: str) -> None:
-        self.warnings.append(f"{source}: Dkron's {name} has no effect here: {IGNORED[name]}")
+    def warn_ignored(self, name: str, source: str) -> None:
+        self.warnings.append(f"{source}: Dkron's {name} has no effect here: {IGNORED_SETTINGS[name]}")
 
 
 def read_flags(
-    argv: Sequence[str], keys: Iterable[Key], diagnostics: Findings, positionals: list[str] | None = None
-) -> dict[str, Given]:
+    argv: Sequence[str],
+    keys: Iterable[SettingKey],
+    diagnostics: ConfigDiagnostics,
+    positionals: list[str] | None = None,
+) -> dict[str, RawSetting]:
     """Read `--flag value`, `--flag=value`, `--switch` and `--switch=false`, with one dash or two. Other arguments are
     problems, or are added to `positionals`."""
     flags = {name: key for key in keys for name in _names(key.flag, key)}
-    settings: dict[str, Given] = {}
+    settings: dict[str, RawSetting] = {}
     arguments = iter(argv)
     previous_flag = discovery_flag = ""
     for argument in arguments:
-        if discovery_flag and not argument.startswith("-") and (positionals is None or is_line(argument)):
+        if discovery_flag and not argument.startswith("-") and (positionals is None or is_provider_line(argument)):
             # The shell has split an unquoted `provider=…` specification, and this part may be a secret.
             if (
                 problem := f"{discovery_flag}: put the provider's whole line in single quotes"
@@ -112,15 +123,15 @@ def read_flags(
             continue
         previous_flag = source = f"--{name}"
         key = flags.get(name)
-        if key is None and name not in IGNORED:
-            diagnostics.problems.append(f"{source}: unknown flag{suggestion(name, flags, '--')}")
+        if key is None and name not in IGNORED_SETTINGS:
+            diagnostics.problems.append(f"{source}: unknown flag{did_you_mean(name, flags, '--')}")
             continue
         is_switch = name in IGNORED_SWITCHES if key is None else key.kind is ValueKind.SWITCH
         if not equals:
             value = "true" if is_switch else next(arguments, None)
             if value is None or (value.startswith("--") and value.partition("=")[0][2:] in flags):
                 diagnostics.problems.append(
-                    f"{source}: the value is missing: write {source}={key.about.placeholder if key else 'VALUE'}"
+                    f"{source}: the value is missing: write {source}={key.info.placeholder if key else 'VALUE'}"
                 )
                 if value is None:
                     break
@@ -128,29 +139,33 @@ def read_flags(
                 arguments = iter([value, *arguments])
                 continue
             text = value
-        discovery_flag = source if key is not None and key.kind is ValueKind.PEERS and is_line(text) else ""
+        discovery_flag = source if key is not None and key.kind is ValueKind.PEERS and is_provider_line(text) else ""
         if key is None:
-            diagnostics.ignored(name, source)
+            diagnostics.warn_ignored(name, source)
         else:
             value = _value(text, key.kind, source, diagnostics)
             earlier = settings[key.name].value if key.name in settings and isinstance(value, list) else []
-            settings[key.name] = Given([*earlier, *value] if isinstance(value, list) else value, source)
+            settings[key.name] = RawSetting([*earlier, *value] if isinstance(value, list) else value, source)
     return settings
 
 
-def read_environment(environ: Mapping[str, str], keys: Iterable[Key], diagnostics: Findings) -> dict[str, Given]:
+def read_environment(
+    environ: Mapping[str, str], keys: Iterable[SettingKey], diagnostics: ConfigDiagnostics
+) -> dict[str, RawSetting]:
     """Read the DKRON_… variables. An empty value counts as not set, even in quotes."""
-    variables = {variable(name).removeprefix(PREFIX): key for key in keys for name in _names(key.flag, key)}
-    ignored = {variable(name): name for name in IGNORED}
-    settings: dict[str, Given] = {}
+    variables = {
+        variable_name(name).removeprefix(VARIABLE_PREFIX): key for key in keys for name in _names(key.flag, key)
+    }
+    ignored = {variable_name(name): name for name in IGNORED_SETTINGS}
+    settings: dict[str, RawSetting] = {}
     for name, text in environ.items():
-        if name != name.upper() and name.upper().removeprefix(PREFIX) in variables:
+        if name != name.upper() and name.upper().removeprefix(VARIABLE_PREFIX) in variables:
             diagnostics.warnings.append(f"{name}: has no effect: write {name.upper()}")
-        if not (name.startswith(PREFIX) and text and unquoted(text)):
+        if not (name.startswith(VARIABLE_PREFIX) and text and strip_quotes(text)):
             continue
         if name in _NON_SETTING_VARIABLES or _is_kubernetes_variable(name, text):
             continue
-        word = name.removeprefix(PREFIX)
+        word = name.removeprefix(VARIABLE_PREFIX)
         key = variables.get(word)
         if key is not None:
             if key.kind not in (ValueKind.TEXT, ValueKind.HEADERS) and re.search(r"\s#", text):
@@ -158,23 +173,23 @@ def read_environment(environ: Mapping[str, str], keys: Iterable[Key], diagnostic
             value = _value(
                 text, key.kind, name, diagnostics, _TAG_VARIABLE_SEPARATOR if key.kind is ValueKind.TAGS else None
             )
-            _add(settings, key, Given(value, name), diagnostics, older=name != key.variable)
+            _add(settings, key, RawSetting(value, name), diagnostics, older=name != key.variable)
         elif name in ignored:
-            diagnostics.ignored(ignored[name], name)
+            diagnostics.warn_ignored(ignored[name], name)
         else:
-            diagnostics.problems.append(f"{name}: unknown variable{suggestion(word, variables, PREFIX)}")
+            diagnostics.problems.append(f"{name}: unknown variable{did_you_mean(word, variables, VARIABLE_PREFIX)}")
     return settings
 
 
-def find_file(search: Sequence[Path], diagnostics: Findings) -> Path | None:
+def find_file(search: Sequence[Path], diagnostics: ConfigDiagnostics) -> Path | None:
     """Return the first dkron.yml, .yaml, .json or .toml in the directories."""
     file: Path | None = None
     for directory in search:
-        for suffix in (*SUFFIXES, *OTHER_SUFFIXES):
+        for suffix in (*CONFIG_SUFFIXES, *UNSUPPORTED_SUFFIXES):
             candidate = directory / f"dkron{suffix}"
             if not os.path.exists(candidate):  # Path.exists would raise without permission
                 continue
-            if suffix in OTHER_SUFFIXES:
+            if suffix in UNSUPPORTED_SUFFIXES:
                 diagnostics.warnings.append(f"{candidate}: ignored: convert it to {_suffixes()}")
             elif file is not None:
                 diagnostics.warnings.append(f"{candidate}: ignored: {file} comes first")
@@ -183,9 +198,9 @@ def find_file(search: Sequence[Path], diagnostics: Findings) -> Path | None:
     return file
 
 
-def read_file(path: Path, keys: Iterable[Key], diagnostics: Findings) -> dict[str, Given]:
+def read_file(path: Path, keys: Iterable[SettingKey], diagnostics: ConfigDiagnostics) -> dict[str, RawSetting]:
     """Read a configuration file in the format of its suffix."""
-    if path.suffix.lower() not in SUFFIXES:
+    if path.suffix.lower() not in CONFIG_SUFFIXES:
         diagnostics.problems.append(f"{path}: the name of a configuration file must end in {_suffixes()}")
         return {}
     try:
@@ -205,20 +220,20 @@ def read_file(path: Path, keys: Iterable[Key], diagnostics: Findings) -> dict[st
 
 
 def _from_map(
-    content: dict[object, object], path: Path, keys: Iterable[Key], diagnostics: Findings
-) -> dict[str, Given]:
+    content: dict[object, object], path: Path, keys: Iterable[SettingKey], diagnostics: ConfigDiagnostics
+) -> dict[str, RawSetting]:
     names = {_normalize_key(name): key for key in keys for name in _names(key.name, key)}
-    ignored = {_normalize_key(name): name for name in IGNORED}
-    settings: dict[str, Given] = {}
+    ignored = {_normalize_key(name): name for name in IGNORED_SETTINGS}
+    settings: dict[str, RawSetting] = {}
     spellings: dict[str, str] = {}
     for name, value in _flatten(content, names):
         source, normalized = f"{path}: {name}", _normalize_key(name)
         key = names.get(normalized)
         if normalized in ignored:
-            diagnostics.ignored(ignored[normalized], str(path))
+            diagnostics.warn_ignored(ignored[normalized], str(path))
         elif key is None:
             allowed = [other for each in names.values() for other in _names(each.name, each)]
-            diagnostics.problems.append(f"{source}: unknown key{suggestion(name, allowed)}")
+            diagnostics.problems.append(f"{source}: unknown key{did_you_mean(name, allowed)}")
         elif normalized in spellings:
             diagnostics.problems.append(f"{source}: is the same setting as {spellings[normalized]}: keep one of them")
         elif value is not None:
@@ -226,7 +241,7 @@ def _from_map(
                 _add(
                     settings,
                     key,
-                    Given(_file_value(value, key.kind), source),
+                    RawSetting(_file_value(value, key.kind), source),
                     diagnostics,
                     older=normalized != _normalize_key(key.name),
                 )
@@ -254,33 +269,35 @@ def _flatten(content: dict[object, object], names: Container[str], outer: str = 
             yield full, value
 
 
-def _names(name: str, key: Key) -> Iterator[str]:
+def _names(name: str, key: SettingKey) -> Iterator[str]:
     yield name
-    if key.about.older:
-        yield key.about.older
+    if key.info.legacy_name:
+        yield key.info.legacy_name
 
 
-def _add(settings: dict[str, Given], key: Key, item: Given, diagnostics: Findings, *, older: bool) -> None:
+def _add(
+    settings: dict[str, RawSetting], key: SettingKey, item: RawSetting, diagnostics: ConfigDiagnostics, *, older: bool
+) -> None:
     """Add a value. If the key is there under both of its names, the newer name counts."""
     if key.name in settings:
         overridden = item if older else settings[key.name]
-        diagnostics.warnings.append(f"{overridden.where}: has no effect, because {key.name} is set, too")
+        diagnostics.warnings.append(f"{overridden.source}: has no effect, because {key.name} is set, too")
         if older:
             return
     settings[key.name] = item
 
 
 def _value(
-    text: str, kind: ValueKind, source: str, diagnostics: Findings, separator: str | None = None
+    text: str, kind: ValueKind, source: str, diagnostics: ConfigDiagnostics, separator: str | None = None
 ) -> str | list[str]:
     """Return the value of a flag or variable, split if the key has several."""
     if kind in (ValueKind.EXACT, ValueKind.TEXT):
-        if unquoted(text) != text.strip():
+        if strip_quotes(text) != text.strip():
             diagnostics.warnings.append(f"{source}: the quotes are part of the value: remove them unless you mean that")
         return text
     if kind is ValueKind.PEERS:
         return _split_peers(text)
-    return _split_values(text, kind, separator) if kind in _SEPARATORS else unquoted(text)
+    return _split_values(text, kind, separator) if kind in _SEPARATORS else strip_quotes(text)
 
 
 def _file_value(value: object, kind: ValueKind) -> str | list[str]:
@@ -289,7 +306,7 @@ def _file_value(value: object, kind: ValueKind) -> str | list[str]:
         case ValueKind.EXACT | ValueKind.TEXT:
             return scalar_text(value)
         case ValueKind.ONE | ValueKind.SWITCH:
-            return unquoted(scalar_text(value))
+            return strip_quotes(scalar_text(value))
         case ValueKind.LIST | ValueKind.HEADERS | ValueKind.LINES:
             items = cast("list[object]", value) if isinstance(value, list) else [value]
             return [part for item in items for part in _file_parts(item, kind)]
@@ -337,24 +354,26 @@ the tag `about=a b` or the header `Accept:text/html, text/plain`."""
 
 def _split_values(text: str, kind: ValueKind, separator: str | None = None) -> list[str]:
     """Split a text into its values, without the blanks and quotes around them."""
-    parts = [part for part in map(unquoted, re.split(separator or _SEPARATORS[kind], unquoted(text))) if part]
+    parts = [part for part in map(strip_quotes, re.split(separator or _SEPARATORS[kind], strip_quotes(text))) if part]
     if kind is not ValueKind.TAGS:
         return parts
-    return ["=".join([name.strip(), *map(unquoted, rest)]) for name, *rest in (part.split("=", 1) for part in parts)]
+    return [
+        "=".join([name.strip(), *map(strip_quotes, rest)]) for name, *rest in (part.split("=", 1) for part in parts)
+    ]
 
 
 def _split_peers(text: str) -> list[str]:
     """Split a text into addresses and discovery specifications (`provider=aws …`)."""
-    if not is_line(text):
+    if not is_provider_line(text):
         return _split_values(text, ValueKind.LIST)
-    return [part for entry in entries(unquoted(text)) for part in _peer_parts(entry)]
+    return [part for entry in split_entries(strip_quotes(text)) for part in _peer_parts(entry)]
 
 
 def _peer_parts(entry: str) -> list[str]:
     """Return a discovery specification as a single line, or else the addresses in the entry."""
-    if not is_line(entry):
+    if not is_provider_line(entry):
         return _split_values(entry, ValueKind.LIST)
-    return [re.sub(r"[\r\n\t]", " ", unquoted(entry))]
+    return [re.sub(r"[\r\n\t]", " ", strip_quotes(entry))]
 
 
 def _is_kubernetes_variable(name: str, text: str) -> bool:
@@ -365,4 +384,4 @@ def _is_kubernetes_variable(name: str, text: str) -> bool:
 
 
 def _suffixes() -> str:
-    return f"{', '.join(SUFFIXES[:-1])} or {SUFFIXES[-1]}"
+    return f"{', '.join(CONFIG_SUFFIXES[:-1])} or {CONFIG_SUFFIXES[-1]}"

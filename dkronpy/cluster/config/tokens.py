@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cluster.config.keys import suggestion
-from dkronpy.util.files.text import FormatError, decoded, read_bytes
+from dkronpy.cluster.config.keys import did_you_mean
+from dkronpy.util.files.text import FormatError, decode_text, read_bytes
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -25,7 +25,7 @@ _WORD_PATTERN: Final = re.compile(r"""#.*|"[^"]*"(?!\S)|'[^']*'(?!\S)|\S+""")
 _QUOTES: Final = ('"', "'")
 
 
-class Scope(StrEnum):
+class TokenScope(StrEnum):
     """The requests that a token allows."""
 
     READ = "read"
@@ -35,10 +35,10 @@ class Scope(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Token:
+class FileToken:
     """A token's scope, the name under which its changes are recorded, and the SHA-256 of its text."""
 
-    scope: Scope
+    scope: TokenScope
     name: str
     digest: bytes = field(repr=False)
 
@@ -47,7 +47,7 @@ class Token:
 class TokenFile:
     """The tokens of a file, and the problems and warnings about it."""
 
-    tokens: tuple[Token, ...]
+    tokens: tuple[FileToken, ...]
     problems: tuple[str, ...]
     warnings: tuple[str, ...]
 
@@ -57,13 +57,13 @@ def read_tokens(path: Path) -> TokenFile:
     try:
         with path.open("rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            text = decoded(read_bytes(file))
+            text = decode_text(read_bytes(file))
     except FormatError as error:
         return TokenFile((), (f"{path}: {error}",), ())
     except OSError as error:
         return TokenFile((), (f"{path}: can't be read: {error.strerror}",), ())
-    tokens: dict[bytes, Token] = {}
-    earlier: dict[bytes, Token | None] = {}
+    tokens: dict[bytes, FileToken] = {}
+    earlier: dict[bytes, FileToken | None] = {}
     """The tokens as version 0.1 read them, where that differs. None marks a duplicate, which 0.1 rejected."""
     problems: list[str] = []
     warnings: list[str] = []
@@ -102,7 +102,7 @@ def read_tokens(path: Path) -> TokenFile:
 
 
 class _TokenLine(NamedTuple):
-    scope: Scope
+    scope: TokenScope
     token: str
     name: str
     earlier: str = ""
@@ -111,8 +111,8 @@ class _TokenLine(NamedTuple):
     """What to change in the line."""
 
 
-def _make_token(line: _TokenLine, text: str, number: int) -> Token:
-    return Token(line.scope, line.name or f"token-{number}", hashlib.sha256(text.encode()).digest())
+def _make_token(line: _TokenLine, text: str, number: int) -> FileToken:
+    return FileToken(line.scope, line.name or f"token-{number}", hashlib.sha256(text.encode()).digest())
 
 
 def _parse_line(text: str) -> _TokenLine | None:
@@ -126,13 +126,13 @@ def _parse_line(text: str) -> _TokenLine | None:
         words, hint = legacy_words, "put a blank before the # of a comment"
     if not words:
         return None
-    if words[0].lower() not in tuple(Scope):
+    if words[0].lower() not in tuple(TokenScope):
         # Don't show the word: if the scope is missing, it is the token.
-        raise ValueError(f"the first word must be read or write{suggestion(words[0], Scope)}")
+        raise ValueError(f"the first word must be read or write{did_you_mean(words[0], TokenScope)}")
     token, name, *rest = *map(_unquote, words[1:]), "", ""
     if not token or not (token.isascii() and token.isprintable()) or " " in token or any(rest):
         raise ValueError("after the scope, write a token of ASCII characters and at most one name")
-    line = _TokenLine(Scope(words[0].lower()), token, name, hint=hint)
+    line = _TokenLine(TokenScope(words[0].lower()), token, name, hint=hint)
     if token != words[1]:
         return line._replace(earlier="" if "#" in token else words[1])
     old = legacy_words[1]

@@ -16,14 +16,14 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator
 
-from dkronpy.cluster.config.addresses import Address, parse_address
-from dkronpy.cluster.config.go_template import parse
-from dkronpy.cluster.config.keys import suggestion
-from dkronpy.cluster.discovery.lines import is_line, parse_line
-from dkronpy.core.model.retention import MOST_RUNS as MAX_COUNT
-from dkronpy.core.options.executors import BUILT_IN
-from dkronpy.core.options.processors import syslog_address
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.cluster.config.addresses import HostPort, parse_address
+from dkronpy.cluster.config.go_template import parse_go_template
+from dkronpy.cluster.config.keys import did_you_mean
+from dkronpy.cluster.discovery.lines import is_provider_line, parse_line
+from dkronpy.core.model.retention import UNLIMITED_RUNS
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.processors import validate_syslog_address
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import DurationNs, format_duration, format_size, parse_duration, parse_size
 from dkronpy.plugins.found import EXECUTORS, offered
 
@@ -76,7 +76,7 @@ def _matching(pattern: re.Pattern[str], requirement: str, *, allow_empty: bool =
 
 
 def _switch(value: Any) -> Any:
-    on = as_switch(value)
+    on = as_bool(value)
     if isinstance(on, str):
         raise ValueError(f'"{value}" must be true or false')
     return on
@@ -85,7 +85,7 @@ def _switch(value: Any) -> Any:
 Switch: TypeAlias = Annotated[bool, BeforeValidator(_switch)]
 
 
-def whole(minimum: int, maximum: int) -> BeforeValidator:
+def integer(minimum: int, maximum: int) -> BeforeValidator:
     """Parse a whole number within bounds."""
 
     def parse(value: Any) -> Any:
@@ -98,7 +98,7 @@ def whole(minimum: int, maximum: int) -> BeforeValidator:
     return BeforeValidator(parse)
 
 
-def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = "") -> BeforeValidator:
+def retention_limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = "") -> BeforeValidator:
     """Parse how much the history keeps, or `none` for no limit. Rejects 0: it would keep nothing, but users may expect
     it to mean no limit. If there is a usual `unit`, also rejects a number without one: 90 seconds is not 90 days."""
 
@@ -117,15 +117,15 @@ def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = 
     return BeforeValidator(validate)
 
 
-age = limit(partial(parse_duration, years=True), unit="d")
+retention_age = retention_limit(partial(parse_duration, years=True), unit="d")
 """Parse how long the history keeps something."""
 
 
 def parse_count(text: str) -> int:
     """Return a number of executions. Raises ValueError."""
     match = _INTEGER_PATTERN.fullmatch(text)
-    if match is None or int(match[1]) > MAX_COUNT:
-        raise ValueError(f'"{text}" must be a whole number from 1 to {MAX_COUNT}, or none')
+    if match is None or int(match[1]) > UNLIMITED_RUNS:
+        raise ValueError(f'"{text}" must be a whole number from 1 to {UNLIMITED_RUNS}, or none')
     return int(match[1])
 
 
@@ -140,7 +140,7 @@ def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> 
             return value
         if value.lower() not in names:
             allowed = ", ".join(member.value for member in members)
-            raise ValueError(f'"{value}" must be one of {allowed}{suggestion(value, names)}')
+            raise ValueError(f'"{value}" must be one of {allowed}{did_you_mean(value, names)}')
         return names[value.lower()]
 
     return BeforeValidator(parse)
@@ -180,12 +180,12 @@ def optional_address(default_port: int) -> BeforeValidator:
     return _from_text(lambda text: parse_address(text, default_port), optional=True)
 
 
-def peer(value: str, default_port: int) -> Address:
+def parse_peer(value: str, default_port: int) -> HostPort:
     """Return the address of another node. Raises ValueError if no node can be reached there."""
-    if is_line(value):  # A discovery specification may hold a secret, so the error doesn't quote it.
+    if is_provider_line(value):  # A discovery specification may hold a secret, so the error doesn't quote it.
         raise ValueError("only retry-join can ask a provider: use that, or write HOST or HOST:PORT")
     address = parse_address(value, default_port)
-    if address.unspecified or not address.port:
+    if address.is_unspecified or not address.port:
         raise ValueError(f'"{value}" names no node: write HOST or HOST:PORT')
     return address
 
@@ -196,14 +196,14 @@ def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
     def parse(item: Any) -> Any:
         if not isinstance(item, str):
             return item
-        return parse_line(item) if providers and is_line(item) else peer(item, default_port)
+        return parse_line(item) if providers and is_provider_line(item) else parse_peer(item, default_port)
 
     return BeforeValidator(lambda value: tuple(map(parse, value)))
 
 
 def optional_peer(default_port: int) -> BeforeValidator:
     """Parse the address of another program; an empty text means none."""
-    return _from_text(lambda text: peer(text, default_port), optional=True)
+    return _from_text(lambda text: parse_peer(text, default_port), optional=True)
 
 
 def parse_quantile(text: str) -> float:
@@ -231,7 +231,7 @@ headers = BeforeValidator(lambda value: tuple(_header(item) if isinstance(item, 
 
 
 def _template(value: str) -> str:
-    parse(value)
+    parse_go_template(value)
     return value
 
 
@@ -260,7 +260,7 @@ keyspace = _matching(
 def _path(value: str) -> Path:
     if not value:
         raise ValueError("the path is empty")
-    return expand(value)
+    return expand_path(value)
 
 
 path = _from_text(_path)
@@ -270,14 +270,14 @@ OptionalPath: TypeAlias = Annotated[Path | None, _from_text(_path, optional=True
 def _activity_log(value: Any) -> Any:
     if not isinstance(value, str) or value in ("", SYSLOG):
         return value
-    return syslog_address(value) if "://" in value else str(expand(value))
+    return validate_syslog_address(value) if "://" in value else str(expand_path(value))
 
 
 activity_log = BeforeValidator(_activity_log)
 """Parse the path of a file, `syslog`, or the address of a syslog daemon."""
 
 
-def expand(text: str) -> Path:
+def expand_path(text: str) -> Path:
     """Return a path with `~` resolved. Raises ValueError if there is no such home directory."""
     try:
         return Path(text).expanduser()
@@ -301,7 +301,7 @@ def _history(value: Any) -> Any:
         )
     if not rest:
         raise ValueError(f'"{value}": the path is missing: write sqlite:PATH')
-    return f"sqlite:{expand(rest)}"
+    return f"sqlite:{expand_path(rest)}"
 
 
 history = BeforeValidator(_history)
@@ -381,7 +381,7 @@ def parse_key(value: str) -> bytes:
 gossip_key = _from_text(lambda text: parse_key(text) or None)
 
 
-def allowed(check: Callable[[str], object]) -> BeforeValidator:
+def allow_list(check: Callable[[str], object]) -> BeforeValidator:
     """Parse a list such as `allow-su`, where `none` allows nothing. `check` raises ValueError for an invalid entry."""
 
     def parse(value: Any) -> Any:
@@ -404,7 +404,11 @@ def allowed(check: Callable[[str], object]) -> BeforeValidator:
 def check_executor(text: str) -> None:
     """Raise ValueError for a misspelt executor. Any other name may belong to a package, also to one that is installed
     later."""
-    if text not in BUILT_IN and text not in offered(EXECUTORS) and (hint := suggestion(text, BUILT_IN)):
+    if (
+        text not in BUILT_IN_EXECUTORS
+        and text not in offered(EXECUTORS)
+        and (hint := did_you_mean(text, BUILT_IN_EXECUTORS))
+    ):
         raise ValueError(f'there is no executor "{text}"{hint}')
 
 

@@ -12,16 +12,16 @@ import sys
 import msgspec
 
 from dkronpy.cluster.discovery.providers import DiscoveryError
-from dkronpy.cluster.discovery.search import Inquiry, provider_module
+from dkronpy.cluster.discovery.search import DiscoveryRequest, import_provider
 
 
 def main() -> None:
-    request = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Inquiry)
+    request = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=DiscoveryRequest)
     lookup = request.lookup
-    signal.alarm(math.ceil(2 * lookup.time_limit))  # ends this process even if its parent has died
+    signal.alarm(math.ceil(2 * lookup.timeout_seconds))  # ends this process even if its parent has died
     os.chdir(request.directory)
     try:
-        endpoints: object = asyncio.run(provider_module(lookup).find(lookup))
+        endpoints: object = asyncio.run(import_provider(lookup).find(lookup))
     except DiscoveryError as error:
         print(*str(error).split(), file=sys.stderr, flush=True)  # noqa: T201
         os._exit(1)  # skips all cleanup, so that no library prints after the reason

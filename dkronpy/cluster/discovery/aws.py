@@ -12,7 +12,7 @@ from aiobotocore.session import AioSession
 from aiobotocore.utils import AioIMDSRegionProvider
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 from dkronpy.cluster.discovery.rest import fetch
 
 
@@ -20,7 +20,7 @@ class _EcsTaskMetadata(msgspec.Struct):
     arn: str = msgspec.field(name="TaskARN")
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     session, is_ecs = AioSession(), lookup["service"] == "ecs"
     if lookup["access_key_id"] and lookup["secret_access_key"]:
         session.set_credentials(lookup["access_key_id"], lookup["secret_access_key"], lookup["session_token"] or None)
@@ -32,7 +32,7 @@ async def find(lookup: Lookup) -> list[Endpoint]:
             config=AioConfig(retries={"total_max_attempts": 1}),
         ) as client:
             list_hosts = _list_task_hosts if is_ecs else _list_instance_hosts
-            return [Endpoint(host) async for host in list_hosts(client, lookup)]
+            return [GossipEndpoint(host) async for host in list_hosts(client, lookup)]
     except NoCredentialsError as error:
         raise DiscoveryError(
             "there are no credentials: give the machine a role, or add access_key_id and secret_access_key"
@@ -58,7 +58,7 @@ async def _find_region(session: AioSession) -> str:
     return region
 
 
-async def _list_instance_hosts(ec2: Any, lookup: Lookup) -> AsyncIterator[str]:
+async def _list_instance_hosts(ec2: Any, lookup: ProviderLookup) -> AsyncIterator[str]:
     filters = [
         {"Name": f"tag:{lookup['tag_key']}", "Values": [lookup["tag_value"]]},
         {"Name": "instance-state-name", "Values": ["running"]},
@@ -74,7 +74,7 @@ async def _list_instance_hosts(ec2: Any, lookup: Lookup) -> AsyncIterator[str]:
             yield host
 
 
-async def _list_task_hosts(ecs: Any, lookup: Lookup) -> AsyncIterator[str]:
+async def _list_task_hosts(ecs: Any, lookup: ProviderLookup) -> AsyncIterator[str]:
     family = {"family": lookup["ecs_family"]} if lookup["ecs_family"] else {}
     tag = {"key": lookup["tag_key"], "value": lookup["tag_value"]}
     clusters: list[str] = [lookup["ecs_cluster"]]

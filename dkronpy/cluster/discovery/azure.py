@@ -7,12 +7,12 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 from dkronpy.cluster.discovery.rest import fetch
 
-API: Final = "https://management.azure.com"
-LOGIN: Final = "https://login.microsoftonline.com"
-METADATA: Final = "http://169.254.169.254/metadata"
+API_URL: Final = "https://management.azure.com"
+LOGIN_URL: Final = "https://login.microsoftonline.com"
+METADATA_URL: Final = "http://169.254.169.254/metadata"
 
 
 class _AzureToken(msgspec.Struct):
@@ -41,7 +41,7 @@ class _AzureInterfacePage(msgspec.Struct, rename="camel"):
     next_link: str | None = None
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     subscription = lookup["subscription_id"] or _getenv("SUBSCRIPTION_ID")
     if not subscription:
         raise DiscoveryError("there is no subscription: add subscription_id, or set ARM_SUBSCRIPTION_ID")
@@ -52,33 +52,33 @@ async def find(lookup: Lookup) -> list[Endpoint]:
         kind = "Microsoft.Network/networkInterfaces"
         path = f"providers/{kind}"
     token, fix = await _fetch_token(lookup), f"check the names, and that the client may read {kind}"
-    endpoints: list[Endpoint] = []
-    url = f"{API}/subscriptions/{subscription}/{path}?api-version=2015-06-15"
+    endpoints: list[GossipEndpoint] = []
+    url = f"{API_URL}/subscriptions/{subscription}/{path}?api-version=2015-06-15"
     while url:
         page = await fetch(url, _AzureInterfacePage, fix=fix, token=token)
         for interface in page.value:
             if lookup["vm_scale_set"] or (interface.tags or {}).get(lookup["tag_name"]) == lookup["tag_value"]:
                 hosts = (each.properties.address for each in interface.properties.ip_configurations)
-                endpoints += [Endpoint(host) for host in hosts if host]
+                endpoints += [GossipEndpoint(host) for host in hosts if host]
         url = page.next_link
     return endpoints
 
 
-async def _fetch_token(lookup: Lookup) -> str:
+async def _fetch_token(lookup: ProviderLookup) -> str:
     """Sign in with a client's secret, or else with this machine's managed identity. Raises DiscoveryError."""
     tenant, client = lookup["tenant_id"] or _getenv("TENANT_ID"), lookup["client_id"] or _getenv("CLIENT_ID")
     secret = lookup["secret_access_key"] or _getenv("CLIENT_SECRET")
     names = "tenant_id, client_id and secret_access_key"
     if tenant and client and secret:
         form = {"grant_type": "client_credentials", "client_id": client, "client_secret": secret}
-        url = f"{LOGIN}/{tenant}/oauth2/v2.0/token"
-        response = await fetch(url, _AzureToken, fix=f"check {names}", form={**form, "scope": f"{API}/.default"})
+        url = f"{LOGIN_URL}/{tenant}/oauth2/v2.0/token"
+        response = await fetch(url, _AzureToken, fix=f"check {names}", form={**form, "scope": f"{API_URL}/.default"})
     else:
         response = await fetch(
-            f"{METADATA}/identity/oauth2/token",
+            f"{METADATA_URL}/identity/oauth2/token",
             _AzureToken,
             fix=f"give the machine a managed identity, or add {names}",
-            query={"api-version": "2018-02-01", "resource": f"{API}/", "client_id": client},
+            query={"api-version": "2018-02-01", "resource": f"{API_URL}/", "client_id": client},
             headers={"Metadata": "true"},
             direct=True,
         )

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.cluster.discovery.providers import Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import GossipEndpoint, ProviderLookup
 from dkronpy.cluster.discovery.rest import fetch
 
-API: Final = "https://api.digitalocean.com/v2"
+API_URL: Final = "https://api.digitalocean.com/v2"
 
 
 class _DropletAddress(msgspec.Struct):
@@ -35,15 +35,17 @@ class _Droplets(msgspec.Struct):
     links: _DropletLinks = msgspec.field(default_factory=_DropletLinks)
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
-    endpoints: list[Endpoint] = []
-    url, query = f"{API}/droplets", {"tag_name": lookup["tag_name"], "per_page": "200"}
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
+    endpoints: list[GossipEndpoint] = []
+    url, query = f"{API_URL}/droplets", {"tag_name": lookup["tag_name"], "per_page": "200"}
     while url:
         fix = "check that api_token may read droplets"
         page = await fetch(url, _Droplets, fix=fix, token=lookup["api_token"], query=query)
         for droplet in page.droplets:
             if lookup["region"] in ("", droplet.region.get("slug")):
-                endpoints += [Endpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"][:1]
+                endpoints += [
+                    GossipEndpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"
+                ][:1]
         # The link to the next page already contains the query.
         url, query = page.links.pages.get("next"), None
     return endpoints

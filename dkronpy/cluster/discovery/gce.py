@@ -15,12 +15,12 @@ from gcloud.aio.auth import Token
 from gcloud.aio.auth.token import Type
 from jwt import PyJWTError
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 from dkronpy.cluster.discovery.rest import fetch
-from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context
 
-API: Final = "https://compute.googleapis.com/compute/v1"
+API_URL: Final = "https://compute.googleapis.com/compute/v1"
 _OAUTH_SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
 
 
@@ -46,27 +46,32 @@ class _GceInstances(msgspec.Struct, rename="camel"):
     next_page_token: str = ""
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     try:
         zones = re2.compile(f"^(?:{lookup['zone_pattern'] or '.*'})$")
     except re2.error as error:
         raise DiscoveryError("zone_pattern is no regular expression: write one such as us-west1-.*") from error
     token, project = await _sign_in(lookup)
-    url, fix = f"{API}/projects/{project}/aggregated/instances", "check project_name, and allow compute.instances.list"
-    endpoints: list[Endpoint] = []
+    url, fix = (
+        f"{API_URL}/projects/{project}/aggregated/instances",
+        "check project_name, and allow compute.instances.list",
+    )
+    endpoints: list[GossipEndpoint] = []
     query = {"returnPartialSuccess": "true"}
     while True:
         page = await fetch(url, _GceInstances, fix=fix, token=token, query=query)
         for name, zone in page.items.items():
             for instance in zone.instances:
                 if zones.search(name.removeprefix("zones/")) and lookup["tag_value"] in instance.tags.items:
-                    endpoints += [Endpoint(each.address) for each in instance.network_interfaces[:1] if each.address]
+                    endpoints += [
+                        GossipEndpoint(each.address) for each in instance.network_interfaces[:1] if each.address
+                    ]
         if not page.next_page_token:
             return endpoints
         query["pageToken"] = page.next_page_token
 
 
-async def _sign_in(lookup: Lookup) -> tuple[str, str]:
+async def _sign_in(lookup: ProviderLookup) -> tuple[str, str]:
     """Return a token and the project. Raises DiscoveryError."""
     fix = "give the machine a service account, or check credentials_file"
     try:
@@ -74,7 +79,7 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
         async with (
             aiohttp.ClientSession() as direct,
             aiohttp.ClientSession(
-                middlewares=(by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
+                middlewares=(proxy_middleware,), connector=aiohttp.TCPConnector(ssl=https_context())
             ) as proxied,
         ):
             account = Token(key, proxied, [_OAUTH_SCOPE])
@@ -90,7 +95,7 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
     return token, project
 
 
-def _read_key_file(lookup: Lookup) -> io.StringIO | None:
+def _read_key_file(lookup: ProviderLookup) -> io.StringIO | None:
     """Return the content of the credentials file, if one is named. The library would silently skip a file that it can't
     read, and use the machine's account. Raises OSError and ValueError."""
     path = lookup["credentials_file"] or os.environ.get("GOOGLE_APPLICATION_CREDENTIALS")

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 from dkronpy.cluster.discovery.rest import fetch
 
-API: Final = "https://api.hetzner.cloud/v1"
+API_URL: Final = "https://api.hetzner.cloud/v1"
 
 
 class _Net(msgspec.Struct):
@@ -48,18 +48,18 @@ class _CloudServers(msgspec.Struct):
     meta: dict[str, Any]
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     token = lookup["api_token"] or os.environ.get("HCLOUD_TOKEN")
     if not token:
         raise DiscoveryError("there is no token: add api_token, or set HCLOUD_TOKEN")
-    endpoints: list[Endpoint] = []
+    endpoints: list[GossipEndpoint] = []
     query = {"label_selector": lookup["label_selector"], "status": "running", "per_page": "50"}
     page_number: int | None = 1
     while page_number:
         query["page"] = str(page_number)
         fix = "check api_token and label_selector"
-        page = await fetch(f"{API}/servers", _CloudServers, fix=fix, token=token, query=query)
+        page = await fetch(f"{API_URL}/servers", _CloudServers, fix=fix, token=token, query=query)
         servers = (server for server in page.servers if lookup["location"] in ("", server.location_name))
-        endpoints += [Endpoint(host) for server in servers if (host := server.host(lookup["address_type"]))]
+        endpoints += [GossipEndpoint(host) for server in servers if (host := server.host(lookup["address_type"]))]
         page_number = page.meta["pagination"]["next_page"]
     return endpoints

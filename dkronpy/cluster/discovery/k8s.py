@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 from dkronpy.util.kubernetes.access import KubernetesAccessError, find_access
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, resource_path
 
@@ -59,7 +59,7 @@ class _PodList(msgspec.Struct):
     items: list[_ListedPod]
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     namespace = lookup["namespace"]
     selectors = {"labelSelector": lookup["label_selector"], "fieldSelector": lookup["field_selector"]}
     try:
@@ -77,18 +77,18 @@ async def find(lookup: Lookup) -> list[Endpoint]:
         raise DiscoveryError(f"{error}: {fixes.get(error.status, 'check the address of the API server')}") from error
     except msgspec.DecodeError as error:
         raise DiscoveryError(f"the answer is no list of pods ({error}): check the address of the API server") from error
-    return _select_endpoints(pods, on_host=lookup.on("host_network"))
+    return _select_endpoints(pods, on_host=lookup.is_enabled("host_network"))
 
 
-def _select_endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[Endpoint]:
+def _select_endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[GossipEndpoint]:
     """Return the endpoints of the ready pods. If no pod is ready, use the running pods, because new servers only become
     ready once they have found each other."""
     running = [pod for pod in pods if pod.status.phase == "Running"]
-    endpoints: list[Endpoint] = []
+    endpoints: list[GossipEndpoint] = []
     for pod in [pod for pod in running if pod.is_ready] or running:
         host, port = pod.status.host_ip if on_host else pod.status.pod_ip, _find_port(pod, on_host=on_host)
         if host and port is not None:
-            endpoints.append(Endpoint(host, port))
+            endpoints.append(GossipEndpoint(host, port))
     return endpoints
 
 

@@ -11,8 +11,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from dkronpy.cluster.discovery.providers import PROVIDERS, SECRETS, Lookup
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.cluster.discovery.providers import PROVIDERS, SECRET_OPTIONS, ProviderLookup
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import parse_duration
 
 _QUOTED_PATTERN: Final = r'"(?:\\.|[^"\\])*"'
@@ -26,12 +26,12 @@ _SYNTAX_HINT: Final = 'write NAME=VALUE or NAME="VALUE" with blanks between the 
 _SERVICE_PATTERN: Final = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){0,3}\.?")
 
 
-def is_line(text: str) -> bool:
+def is_provider_line(text: str) -> bool:
     """Return whether an entry is a provider's line. A plain address never has an equals sign."""
     return "=" in text
 
 
-def entries(text: str) -> list[str]:
+def split_entries(text: str) -> list[str]:
     """Split a flag or an environment variable at the commas outside quotes. Dkron reads flags as CSV, so its Helm chart
     quotes a line and doubles the quotes in it. Docker may leave quotes around a variable's whole value."""
     if text[:1] == text[-1:] == '"' and not re.match(rf"{_CSV_FIELD_PATTERN}\s*(,|\Z)", text):
@@ -40,7 +40,7 @@ def entries(text: str) -> list[str]:
     return [match[0] if match["csv"] is None else match["csv"].replace('""', '"') for match in matches]
 
 
-def parse_line(line: str) -> Lookup:
+def parse_line(line: str) -> ProviderLookup:
     """Parse and validate a provider's line. Raises ValueError."""
     options = _parse_options(line)
     provider = options.pop("provider", None)
@@ -54,7 +54,7 @@ def parse_line(line: str) -> Lookup:
         )
     known = {name: value for name, value in options.items() if name in PROVIDERS[provider].names}
     warnings = tuple(f"provider={provider}: {warning}" for warning in _find_warnings(provider, options))
-    lookup = Lookup(provider, known, warnings)
+    lookup = ProviderLookup(provider, known, warnings)
     if problems := [f"provider={provider}: {problem}" for problem in _find_problems(lookup)]:
         raise ValueError("\n".join(problems))
     return lookup
@@ -93,7 +93,7 @@ def _find_warnings(provider: str, options: dict[str, str]) -> Iterator[str]:
     for name, value in options.items():
         if name not in known.names:
             # An unknown name after a secret may be the rest of that secret, if the user forgot quotes.
-            label = f"the option after {previous}" if previous in SECRETS else name
+            label = f"the option after {previous}" if previous in SECRET_OPTIONS else name
             yield f"{label} is unknown and has no effect{_suggest_name(name, known.names)}"
         elif value and (choices := known.choices.get(name)) and value not in choices:
             yield f"{name} must be one of {', '.join(choices)}: using {choices[0]}"
@@ -104,12 +104,12 @@ def _suggest_name(wrong: str, names: Iterable[str]) -> str:
     return "".join(f" (did you mean {name}?)" for name in difflib.get_close_matches(wrong.lower(), names, n=1))
 
 
-def _find_problems(lookup: Lookup) -> Iterator[str]:
+def _find_problems(lookup: ProviderLookup) -> Iterator[str]:
     for name in PROVIDERS[lookup.provider].required:
         if name not in lookup.options:
             yield f"{name} is missing: add {name}=VALUE"
     for name in ("host_network", "v4", "v6"):
-        if lookup[name] and isinstance(as_switch(lookup[name]), str):
+        if lookup[name] and isinstance(as_bool(lookup[name]), str):
             yield f"{name} must be true or false"
     match lookup.provider:
         case "azure":
@@ -122,12 +122,12 @@ def _find_problems(lookup: Lookup) -> Iterator[str]:
             pass
 
 
-def _find_mdns_problems(lookup: Lookup) -> Iterator[str]:
+def _find_mdns_problems(lookup: ProviderLookup) -> Iterator[str]:
     if "service" in lookup.options and not _SERVICE_PATTERN.fullmatch(lookup["service"]):
         yield "service must be a name such as _dkron._tcp"
     if lookup["domain"].strip(".") != "local":
         yield "domain must be local: for another domain, write a DNS name that has the addresses of the servers"
-    if not (lookup.on("v4") or lookup.on("v6")):
+    if not (lookup.is_enabled("v4") or lookup.is_enabled("v6")):
         yield "v4 and v6 are both off: remove one of them"
     try:
         parse_duration(lookup["timeout"])

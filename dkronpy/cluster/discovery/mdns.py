@@ -12,31 +12,31 @@ import ifaddr
 from zeroconf import DNSPointer, DNSQuestionType, Error, InterfaceChoice, IPVersion  # pyrefly: ignore[implicit-reexport]
 from zeroconf.asyncio import AsyncServiceBrowser, AsyncServiceInfo, AsyncZeroconf
 
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint, ProviderLookup
 
 
-async def find(lookup: Lookup) -> list[Endpoint]:
+async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     service = _service_type(lookup)
     ip_version = IPVersion.V4Only
-    if lookup.on("v6"):
-        ip_version = IPVersion.All if lookup.on("v4") else IPVersion.V6Only
+    if lookup.is_enabled("v6"):
+        ip_version = IPVersion.All if lookup.is_enabled("v4") else IPVersion.V6Only
     async with _open_zeroconf(InterfaceChoice.All, IPVersion.All if _has_ipv6() else IPVersion.V4Only) as mdns:
         # QM asks for multicast responses. A unicast response would reach only one of the processes on this machine.
         async with AsyncServiceBrowser(mdns.zeroconf, service, [_ignore_event], question_type=DNSQuestionType.QM):
-            await asyncio.sleep(lookup.listening)
+            await asyncio.sleep(lookup.listen_seconds)
         names = {each.alias for each in mdns.zeroconf.cache.entries_with_name(service) if isinstance(each, DNSPointer)}
         instances = await asyncio.gather(
             *(mdns.async_get_service_info(service, name, 1000, DNSQuestionType.QM) for name in names)
         )
     return [
-        Endpoint(host, instance.port or 0)
+        GossipEndpoint(host, instance.port or 0)
         for instance in instances
         if instance is not None
         for host in instance.parsed_scoped_addresses(ip_version)
     ]
 
 
-async def announce(lookup: Lookup, name: str, endpoint: Endpoint) -> None:
+async def announce(lookup: ProviderLookup, name: str, endpoint: GossipEndpoint) -> None:
     """Answer mDNS queries with this node's endpoint, until cancelled. Raises DiscoveryError."""
     address = ip_address(endpoint.host)
     # A node's name may be too long for a label, or have dots. The host's own name belongs to its mDNS daemon.
@@ -57,7 +57,7 @@ def _ignore_event(**_: object) -> None:
     """Ignore the browser's events. They only cover names that begin with an underscore, so `find` reads the cache."""
 
 
-def _service_type(lookup: Lookup) -> str:
+def _service_type(lookup: ProviderLookup) -> str:
     return f"{lookup['service'].strip('.')}.local."
 
 

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import SECOND, parse_duration
 
 _QUERY_TIMEOUT_SECONDS: Final = 20.0
-SECRETS: Final = frozenset({"access_key_id", "secret_access_key", "session_token", "api_token"})
+SECRET_OPTIONS: Final = frozenset({"access_key_id", "secret_access_key", "session_token", "api_token"})
 """The options whose values are never shown."""
 
 
@@ -19,7 +19,7 @@ class DiscoveryError(Exception):
     """A provider could not be queried. The message says how to fix that."""
 
 
-class Endpoint(NamedTuple):
+class GossipEndpoint(NamedTuple):
     """The address at which a node accepts new members. The port is 0 if the provider doesn't know it."""
 
     host: str
@@ -81,7 +81,7 @@ PROVIDERS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Lookup:
+class ProviderLookup:
     """A parsed `provider=…` entry. Its `str` and `repr` leave out secrets."""
 
     provider: str
@@ -97,25 +97,25 @@ class Lookup:
         return value or accepted.defaults.get(name, "")
 
     def __str__(self) -> str:
-        shown = (f"{name}={value}" for name, value in self.options.items() if name not in SECRETS)
+        shown = (f"{name}={value}" for name, value in self.options.items() if name not in SECRET_OPTIONS)
         return " ".join((f"provider={self.provider}", *shown))
 
-    def on(self, name: str) -> bool:
+    def is_enabled(self, name: str) -> bool:
         """Return whether a boolean option is true."""
-        return as_switch(self[name]) is True
+        return as_bool(self[name]) is True
 
     @property
-    def listening(self) -> float:
+    def listen_seconds(self) -> float:
         """How long to collect responses. Only mDNS has this option."""
         return parse_duration(self["timeout"] or "0") / SECOND
 
     @property
-    def time_limit(self) -> float:
-        return self.listening + _QUERY_TIMEOUT_SECONDS
+    def timeout_seconds(self) -> float:
+        return self.listen_seconds + _QUERY_TIMEOUT_SECONDS
 
-    def without_secrets(self, text: str) -> str:
+    def mask_secrets(self, text: str) -> str:
         """Remove the secret options from a provider's error message, which may quote the request."""
-        secrets = [value for name, value in self.options.items() if name in SECRETS and value]
+        secrets = [value for name, value in self.options.items() if name in SECRET_OPTIONS and value]
         # Longer secrets come first, because one secret may contain another.
         for secret in sorted(secrets, key=len, reverse=True):
             text = text.replace(secret, "…")

@@ -10,7 +10,7 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.cluster.discovery.providers import DiscoveryError
-from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.net.proxies import proxy_middleware
 from dkronpy.util.tls.outgoing import https_context
 
 T = TypeVar("T")
@@ -36,7 +36,7 @@ async def fetch(
     try:
         async with (
             aiohttp.ClientSession(
-                middlewares=() if direct else (by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
+                middlewares=() if direct else (proxy_middleware,), connector=aiohttp.TCPConnector(ssl=https_context())
             ) as session,
             session.request(
                 "GET" if form is None else "POST", url, params=params, headers=all_headers, data=form

@@ -12,11 +12,11 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from dkronpy.core.model.records import LEASE, Epoch
+from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import EMPTY, Mirror, Versioned
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
+from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError, split_into_commits
 
 log = logging.getLogger(__name__)
 
@@ -32,15 +32,15 @@ log = logging.getLogger(__name__)
 # The times below apply while renewals arrive every second. On a slow store they grow by `ClaimPolicy.slowdown_factor`,
 # because the store would be as slow for the next leader, and a change of leaders would only add to its load.
 
-RENEWAL: Final = 1.0
-FRESH: Final = 3.0
+RENEWAL_INTERVAL_SECONDS: Final = 1.0
+LEASE_FRESH_SECONDS: Final = 3.0
 """A leader only lets runs start for this long after it has sent a successful renewal, well before the lease expires."""
-LONGEST_FRESH: Final = 6.0
+MAX_LEASE_FRESH_SECONDS: Final = 6.0
 """The limit on a slow store. With a node's permission to start runs added, it must stay below the least
 `lost-after`."""
-SPREAD: Final = 1.0
+MAX_CLAIM_JITTER_SECONDS: Final = 1.0
 """Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
-STEP_DOWN: Final = LEASE + SPREAD
+STEP_DOWN_AFTER_SECONDS: Final = LEASE_TIMEOUT_SECONDS + MAX_CLAIM_JITTER_SECONDS
 """Seconds after which a leader steps down whose renewals get no answer."""
 _MIN_CONTACT_SECONDS: Final = 1.0
 """Seconds for which a server must have heard the leader before a silence means something."""
@@ -51,7 +51,7 @@ _RENEWAL_JITTER_SECONDS: Final = 0.25
 _MAX_SLOWDOWN_FACTOR: Final = 3.0
 
 
-class Claims:
+class ClaimPolicy:
     """One server's rules for claiming. Times are in seconds of a monotonic clock."""
 
     def __init__(self, now: float, rng: random.Random) -> None:
@@ -65,88 +65,93 @@ class Claims:
         self._waiting_since = 0.0
         self._renewal: tuple[int, float] | None = None
         """The epoch and the time of the newest renewal."""
-        self._renewal_gaps = deque([RENEWAL], maxlen=3)
+        self._renewal_gaps = deque([RENEWAL_INTERVAL_SECONDS], maxlen=3)
         """Seconds between the newest renewals."""
         self._first_heard = self._last_heard = -math.inf
         """The beginning and the end of this server's latest period of contact with a leader."""
-        self.saw(now)
+        self.record_watch_event(now)
 
     @property
-    def stretch(self) -> float:
+    def slowdown_factor(self) -> float:
         """How many times longer than on a quick store the lease lasts now."""
-        return min(max((max(self._renewal_gaps) - _RENEWAL_JITTER_SECONDS) / RENEWAL, 1.0), _MAX_SLOWDOWN_FACTOR)
+        return min(
+            max((max(self._renewal_gaps) - _RENEWAL_JITTER_SECONDS) / RENEWAL_INTERVAL_SECONDS, 1.0),
+            _MAX_SLOWDOWN_FACTOR,
+        )
 
     @property
     def watch_is_behind(self) -> bool:
         """Whether a read has found a renewal since the watch last showed one."""
         return self._lease_changed_at > self._watch_event_at
 
-    def renewed(self, now: float, epoch: int) -> None:
+    def record_renewal(self, now: float, epoch: int) -> None:
         """Note that the leader of `epoch` has renewed its lease."""
         if self._renewal is not None and self._renewal[0] == epoch:
             self._renewal_gaps.append(now - self._renewal[1])
         self._renewal = epoch, now
-        self.saw(now)
+        self.record_watch_event(now)
 
-    def saw(self, now: float) -> None:
+    def record_watch_event(self, now: float) -> None:
         """Note that the watch has shown a change of the lease or the epoch."""
         self._watch_event_at = now
-        self.found_renewed(now)
+        self.record_lease_change(now)
 
-    def found_renewed(self, now: float) -> None:
+    def record_lease_change(self, now: float) -> None:
         """Note that the lease has changed in the store, whether or not the watch has shown that."""
         self._lease_changed_at = now
-        self.wait(now)
+        self.restart_expiry_timer(now)
 
-    def wait(self, now: float) -> None:
+    def restart_expiry_timer(self, now: float) -> None:
         """Let a whole lease pass from now on before the lease counts as expired."""
         self._waiting_since = now
-        self._expiry_seconds = LEASE * self.stretch + self._rng.random() * SPREAD
+        self._expiry_seconds = (
+            LEASE_TIMEOUT_SECONDS * self.slowdown_factor + self._rng.random() * MAX_CLAIM_JITTER_SECONDS
+        )
 
-    def fresh(self, now: float) -> bool:
-        return now - self._lease_changed_at <= FRESH * self.stretch
+    def is_lease_fresh(self, now: float) -> bool:
+        return now - self._lease_changed_at <= LEASE_FRESH_SECONDS * self.slowdown_factor
 
-    def follows(self, now: float) -> bool:
+    def is_following_leader(self, now: float) -> bool:
         """Whether the watch has shown a leader within the last lease. A server whose watch is stuck may know from reads
         that there is a leader, but sees nothing of its work."""
-        return now - self._watch_event_at <= LEASE * self.stretch
+        return now - self._watch_event_at <= LEASE_TIMEOUT_SECONDS * self.slowdown_factor
 
-    def heard(self, now: float) -> None:
+    def record_leader_contact(self, now: float) -> None:
         """Note that this server hears the leader in the election, and sees its renewals."""
         if now - self._last_heard > _CONTACT_LOST_AFTER_SECONDS:
             self._first_heard = now
         self._last_heard = now
 
-    def unled(self, now: float) -> None:
+    def record_no_leader_yet(self, now: float) -> None:
         """Record that the cluster has never had a leader. This counts as contact, so that the first leader can be
         replaced quickly right after its claim."""
         self._first_heard, self._last_heard = -math.inf, now
 
-    def was_in_touch(self, now: float) -> bool:
+    def had_recent_contact(self, now: float) -> bool:
         """Return whether this server had steady contact with the leader until a moment ago."""
         return (
             now - self._last_heard <= _CONTACT_LOST_AFTER_SECONDS
             and self._last_heard - self._first_heard >= _MIN_CONTACT_SECONDS
         )
 
-    def released(self) -> None:
+    def record_release(self) -> None:
         """Note that the leader has given up the lead. The first server to see it may claim, the others a little
         later."""
         self._lease_changed_at = self._watch_event_at = self._waiting_since = -math.inf
         self._expiry_seconds = 0.0
 
-    def due(self, now: float, election: int | None) -> bool:
+    def is_claim_due(self, now: float, election: int | None) -> bool:
         """Whether to claim now. `election` is the number of the election that this server has won, or None."""
-        return self.permits(election) or now - self._waiting_since > self._expiry_seconds
+        return self.election_permits_claim(election) or now - self._waiting_since > self._expiry_seconds
 
-    def permits(self, election: int | None) -> bool:
+    def election_permits_claim(self, election: int | None) -> bool:
         """Whether the election permits a claim. If not, only an expired lease does."""
         return election is not None and election != self._claimed_election
 
-    def claimed(self, now: float, election: int | None) -> None:
+    def record_claim(self, now: float, election: int | None) -> None:
         """Note that this server is about to claim."""
         self._claimed_election = election
-        self.wait(now)
+        self.restart_expiry_timer(now)
 
     def permit_again(self) -> None:
         """Let the same election permit another claim, because the last claim may have failed or another leader is gone.
@@ -155,11 +160,11 @@ class Claims:
         self._claimed_election = None
 
 
-class Deposed(Exception):
+class LeadershipLostError(Exception):
     """Another server has claimed the lead, or this server can't keep it."""
 
 
-class Outdated(Deposed):
+class OutdatedEpochError(LeadershipLostError):
     """A node has `seen` a higher epoch than this leader's. Another server leads, or the store was restored to an older
     state."""
 
@@ -168,11 +173,11 @@ class Outdated(Deposed):
         self.seen = seen
 
 
-class Emptied(StoreError):
+class StoreEmptiedError(StoreError):
     """The store has lost its epoch."""
 
 
-async def claim(
+async def claim_leadership(
     store: Store, keys: Keys, node: str, now: Callable[[], TimeNs], guards: Sequence[Guard] = (), *, seen: int = 0
 ) -> Versioned[Epoch]:
     """Raise the epoch above all that were `seen`, if the guards hold. Return it with its revision, which guards every
@@ -182,7 +187,7 @@ async def claim(
     OutcomeUnknownError, a new claim does no harm: it raises the epoch once more."""
     entry = await store.get(keys.epoch())
     if entry is None and seen:
-        raise Emptied(EMPTY)
+        raise StoreEmptiedError(EMPTY_STORE_MESSAGE)
     stored_epoch = 0 if entry is None else keys.epoch.decode(entry.value).epoch
     epoch = Epoch(max(stored_epoch, seen) + 1, node, now())
     if all(guard.key != keys.epoch() for guard in guards):  # the caller may insist on the epoch that it has seen
@@ -190,7 +195,7 @@ async def claim(
     return Versioned(epoch, await store.commit(guards, [Put(keys.epoch(), encode(epoch))]))
 
 
-async def outbid(
+async def raise_epoch_above(
     store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], TimeNs]
 ) -> Versioned[Epoch]:
     """Keep the lead with an epoch above the one that a node has `seen`. Raises StoreConflictError if another server
@@ -207,22 +212,22 @@ async def outbid(
 # track of those in flight.
 
 
-async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
+async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
     """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
     rollback, cursor = mirror.rollback, mirror.cursor
     if rollback is None:
         return
-    if (0 if cursor is None else cursor.value.commit) == rollback.stored:
+    if (0 if cursor is None else cursor.value.commit) == rollback.stored_commit:
         operations: list[Operation] = [Delete(key) for key in rollback.finished]
         operations += [
             Put(key, encode(record)) for key, record in rollback.current.items() if keys.split(key)[1] in mirror.jobs
         ]
         guards = [Guard(keys.epoch(), epoch.revision)]
-        for batch in batches(operations):
+        for batch in split_into_commits(operations):
             await store.commit(guards, batch)
         # The cursor comes last. If this ends halfway, the next leader writes everything again.
-        await mirror.reached(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
+        await mirror.wait_for_revision(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
         log.warning(
             "the store was restored to an older state: %d current runs were written back, %d finished ones removed",
             len(operations) - len(rollback.finished),

@@ -10,7 +10,7 @@ from typing import Final
 
 from aiohttp import ClientError
 
-from dkronpy.cluster.rpc.channel import ChannelError, Keys, Offset
+from dkronpy.cluster.rpc.channel import ChannelError, ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
@@ -25,18 +25,18 @@ log = logging.getLogger(__name__)
 # The reference is the median of all servers' clocks, this one included. Some server always has the median, so at least
 # one may lead, and one wrong clock among three does not move it.
 
-LIMIT: Final = 1 * SECOND
+MAX_CLOCK_SKEW_NS: Final = 1 * SECOND
 """A server whose clock is further than this from the median does not claim the leadership."""
-VALID: Final = 20.0
+MEASUREMENT_TTL_SECONDS: Final = 20.0
 
 
-def apart(now: TimeNs) -> DurationNs:
+def wall_clock_offset(now: TimeNs) -> DurationNs:
     """Return the difference between the wall clock, which says `now`, and a clock that can't be set and keeps
     running while the machine sleeps. It only changes when the wall clock is set."""
     return now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-class Jumps:
+class ClockJumpDetector:
     """Notices when the wall clock is set. Gradual corrections by NTP do not count."""
 
     def __init__(self, wall_offset: DurationNs) -> None:
@@ -46,28 +46,28 @@ class Jumps:
         """Return how far the wall clock has jumped since the last check, or 0 for a small jump. The argument is the
         current `wall_clock_offset`."""
         jump, self._wall_offset = wall_offset - self._wall_offset, wall_offset
-        return jump if abs(jump) > LIMIT else 0
+        return jump if abs(jump) > MAX_CLOCK_SKEW_NS else 0
 
 
-class Clocks:
+class PeerClocks:
     """The measured offsets of the other servers' clocks. `now` is in monotonic seconds. If this server's own clock
     jumps, the earlier measurements are adjusted by the jump."""
 
-    def __init__(self, apart: Callable[[], DurationNs] = lambda: apart(time.time_ns())) -> None:
-        self._read_wall_offset = apart
-        self._offsets: dict[str, tuple[float, DurationNs, Offset]] = {}
+    def __init__(self, read_wall_offset: Callable[[], DurationNs] = lambda: wall_clock_offset(time.time_ns())) -> None:
+        self._read_wall_offset = read_wall_offset
+        self._offsets: dict[str, tuple[float, DurationNs, ClockOffset]] = {}
 
-    def measured(self, peer: str, offset: Offset, now: float) -> None:
+    def record_offset(self, peer: str, offset: ClockOffset, now: float) -> None:
         self._offsets[peer] = now, self._read_wall_offset(), offset
 
-    def known(self, now: float) -> bool:
+    def has_measurement(self, now: float) -> bool:
         return bool(self._valid_offsets(now))
 
-    def worst(self, now: float) -> float:
+    def max_skew_seconds(self, now: float) -> float:
         """Return the largest distance from any peer's clock, in seconds."""
         return max((abs(offset.ahead) for offset in self._valid_offsets(now)), default=0) / SECOND
 
-    def off(self, now: float) -> DurationNs:
+    def skew_from_median(self, now: float) -> DurationNs:
         """Return how far this clock is at least ahead of the median (negative: behind), given the error of
         measurement. With an even number of servers, any time between the two in the middle counts as the median."""
         if not self._offsets:
@@ -80,8 +80,8 @@ class Clocks:
 
     def fault(self, now: float) -> str | None:
         """Return why this server may not lead, as a message for users, or None if its clock is good."""
-        skew = self.off(now)
-        if abs(skew) <= LIMIT:
+        skew = self.skew_from_median(now)
+        if abs(skew) <= MAX_CLOCK_SKEW_NS:
             return None
         where = "ahead of" if skew > 0 else "behind"
         return f"its clock is {abs(skew) / SECOND:.1f} s {where} the other servers': set it, and keep it right with NTP"
@@ -94,14 +94,16 @@ class Clocks:
             ahead.append(certain if offset.ahead > 0 else -certain)
         return ahead
 
-    def _valid_offsets(self, now: float) -> list[Offset]:
+    def _valid_offsets(self, now: float) -> list[ClockOffset]:
         """Return the valid measurements, corrected if this clock was set since."""
-        valid: list[Offset] = []
+        valid: list[ClockOffset] = []
         wall_offset = self._read_wall_offset()
         for at, earlier_wall_offset, offset in self._offsets.values():
-            if now - at <= VALID:
+            if now - at <= MEASUREMENT_TTL_SECONDS:
                 jump = wall_offset - earlier_wall_offset
-                valid.append(Offset(offset.ahead - jump, offset.error) if abs(jump) > LIMIT else offset)
+                valid.append(
+                    ClockOffset(offset.ahead - jump, offset.error) if abs(jump) > MAX_CLOCK_SKEW_NS else offset
+                )
         return valid
 
 
@@ -110,67 +112,72 @@ class Clocks:
 
 PATH = "/lanes/clock"
 _ENDPOINT = RpcEndpoint(PATH, request_type=int, response_type=int, max_frame_bytes=4096)
-INTERVAL = 5.0
-FIRST = 0.5
-WITHIN = 3.0
+COMPARISON_INTERVAL_SECONDS = 5.0
+NO_PEER_RETRY_SECONDS = 0.5
+COMPARISON_TIMEOUT_SECONDS = 3.0
 
 
-async def compare(
+async def monitor_clock_skew(
     dialer: Dialer,
     name: str,
-    keys: Keys,
+    keys: KeyProvider,
     peers: Callable[[], Sequence[Member]],
-    clocks: Clocks,
+    clocks: PeerClocks,
     report: Callable[[float], None],
 ) -> None:
     """Compare this server's clock with its peers' until cancelled. `report` gets the largest offset in seconds. Log
     when the clock becomes wrong, and when it is right again."""
     was_skewed = False
     while True:
-        has_peers = await compare_once(dialer, name, keys, peers, clocks)
+        has_peers = await compare_clocks(dialer, name, keys, peers, clocks)
         now = time.monotonic()
-        report(clocks.worst(now))
+        report(clocks.max_skew_seconds(now))
         fault = clocks.fault(now)
         if fault is not None and not was_skewed:
             log.error("this server does not claim the lead: %s", fault)
         elif fault is None and was_skewed:
             log.info("the clock agrees with the other servers' clocks again")
         was_skewed = fault is not None
-        await asyncio.sleep(INTERVAL if has_peers else FIRST)
+        await asyncio.sleep(COMPARISON_INTERVAL_SECONDS if has_peers else NO_PEER_RETRY_SECONDS)
 
 
-async def compare_once(
+async def compare_clocks(
     dialer: Dialer,
     name: str,
-    keys: Keys,
+    keys: KeyProvider,
     peers: Callable[[], Sequence[Member]],
-    clocks: Clocks,
-    within: float = WITHIN,
+    clocks: PeerClocks,
+    timeout_seconds: float = COMPARISON_TIMEOUT_SECONDS,
 ) -> bool:
     """Measure the clocks of all peers that answer in time. Return whether there are any peers."""
-    others = [member for member in peers() if member.alive and member.name != name]
+    others = [member for member in peers() if member.is_alive and member.name != name]
 
     async def compare_with(member: Member) -> None:
-        offset = await measure(dialer, name, keys, member, within)
+        offset = await measure_clock_offset(dialer, name, keys, member, timeout_seconds)
         if offset is not None:
-            clocks.measured(member.name, offset, time.monotonic())
+            clocks.record_offset(member.name, offset, time.monotonic())
 
     await asyncio.gather(*map(compare_with, others))
     return bool(others)
 
 
-async def measure(dialer: Dialer, name: str, keys: Keys, member: Member, within: float = WITHIN) -> Offset | None:
+async def measure_clock_offset(
+    dialer: Dialer, name: str, keys: KeyProvider, member: Member, timeout_seconds: float = COMPARISON_TIMEOUT_SECONDS
+) -> ClockOffset | None:
     """Return how far a member's clock is ahead of this node's, or None if the member does not answer."""
     address = member.tags["rpc_addr"]
     try:
-        async with asyncio.timeout(within), _ENDPOINT.connect(dialer, name, keys, address, member.name) as channel:
+        async with (
+            asyncio.timeout(timeout_seconds),
+            _ENDPOINT.connect(dialer, name, keys, address, member.name) as channel,
+        ):
             return channel.offset
     except (ChannelError, ClientError, OSError) as error:
         log.debug("can't compare clocks: %s", error, extra={"peer": member.name})
         return None
 
 
-def handler(name: str, keys: Keys, clock: Callable[[], TimeNs] = time.time_ns) -> Handler:
+def handler(name: str, keys: KeyProvider, clock: Callable[[], TimeNs] = time.time_ns) -> Handler:
     """Return the handler of `PATH`."""
 
     async def hang_up(_: object) -> None:

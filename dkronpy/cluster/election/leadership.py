@@ -19,39 +19,47 @@ from itertools import count
 from typing import Protocol
 
 from dkronpy.cluster.election.claims import (
-    FRESH,
-    LONGEST_FRESH,
-    RENEWAL,
-    STEP_DOWN,
-    Claims,
-    Deposed,
-    Outdated,
-    claim,
-    outbid,
-    write_back,
+    LEASE_FRESH_SECONDS,
+    MAX_LEASE_FRESH_SECONDS,
+    RENEWAL_INTERVAL_SECONDS,
+    STEP_DOWN_AFTER_SECONDS,
+    ClaimPolicy,
+    LeadershipLostError,
+    OutdatedEpochError,
+    claim_leadership,
+    raise_epoch_above,
+    write_back_runs,
 )
 from dkronpy.cluster.election.election import Election
-from dkronpy.cluster.election.raft import TICK, Raft
+from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS, Raft
 from dkronpy.core.model.records import Epoch, Lease
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.storage.catalog.writing import guard
-from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, Renewal, Store, StoreError
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.writing import guard_unchanged
+from dkronpy.storage.store.contract import (
+    Guard,
+    LeaseRenewal,
+    OutcomeUnknownError,
+    Put,
+    Store,
+    StoreConflictError,
+    StoreError,
+)
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import TaskEnded, leaves, needed
+from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task
 
 log = logging.getLogger(__name__)
 
-RECLAIM = 1.0
-HANDOVER = 5.0
+CLAIM_RETRY_SECONDS = 1.0
+HANDOVER_TIMEOUT_SECONDS = 5.0
 """Seconds that a stopping leader waits for another server's claim."""
-SHOWN = 10.0
+CLAIM_VISIBLE_TIMEOUT_SECONDS = 10.0
 """Seconds within which the watch must show a claim. Until then, the mirror may be older than the store."""
-RETURNING = 1.0
+RAFT_TRANSFER_INTERVAL_SECONDS = 1.0
 """Seconds between attempts of a server that Raft has elected to hand that role to the leader."""
 
 
-class Term(Protocol):
+class RunnableTerm(Protocol):
     """The leader's work during one epoch."""
 
     async def run(self) -> None:
@@ -75,9 +83,9 @@ class Leadership:
         mirror: Mirror,
         *,
         election: Election | None,
-        unable: Callable[[], str | None],
-        begin: Callable[[Versioned[Epoch]], Term],
-        claims: Claims,
+        why_ineligible: Callable[[], str | None],
+        create_term: Callable[[Versioned[Epoch]], RunnableTerm],
+        claims: ClaimPolicy,
     ) -> None:
         self._name = name
         self._store = store
@@ -88,14 +96,14 @@ class Leadership:
         """Set once there is an election."""
         if election is not None:
             self._shared.set()
-        self._why_ineligible = unable
-        self._create_term = begin
+        self._why_ineligible = why_ineligible
+        self._create_term = create_term
         self._claims = claims
         self._stopping = asyncio.Event()
         self._may_claim = asyncio.Event()
         """Set when this server should claim the lead, or is asked to stop."""
         self._epoch_changed = asyncio.Event()
-        self._term: Term | None = None
+        self._term: RunnableTerm | None = None
         self.epoch = 0
         """The epoch that this server leads; 0 while it does not lead."""
         self._lease: Lease | None = None
@@ -117,18 +125,18 @@ class Leadership:
     @property
     def holds_lease(self) -> bool:
         """Whether this server leads and has renewed its lease recently. This expires even if the process was frozen."""
-        fresh = min(FRESH * self._claims.stretch, LONGEST_FRESH)
+        fresh = min(LEASE_FRESH_SECONDS * self._claims.slowdown_factor, MAX_LEASE_FRESH_SECONDS)
         return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed_at < fresh)
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
         unsubscribe = self._mirror.subscribe(self._on_store_change, self._keys.lease, self._keys.epoch)
         self._watch_started_at, self._first_revision = time.monotonic(), self._mirror.revision
-        self._claims.wait(self._watch_started_at)
+        self._claims.restart_expiry_timer(self._watch_started_at)
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
-                voting = needed(group, self._vote(group), "the election")
+                voting = start_critical_task(group, self._vote(group), "the election")
                 while await self._follow():
                     self._claiming = True
                     epoch = await self._claim()
@@ -167,7 +175,7 @@ class Leadership:
     def _won_election(self) -> int | None:
         """Return the number of the election that this server has won and may claim with, or None."""
         election = self._election
-        if election is None or election.raft is None or not election.won:
+        if election is None or election.raft is None or not election.is_won:
             return None
         raft, now = election.raft, time.monotonic()
         unsure = self._renewing_leader(now) is not None and not self._is_leader_known_gone(now)
@@ -178,22 +186,24 @@ class Leadership:
         stored = self._mirror.epoch
         if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_own_epoch:
             return None
-        starting = self._lease is None and now - self._watch_started_at < FRESH  # it can't have seen a renewal yet
-        renews = starting or self._claims.fresh(now)  # a new leader's claim counts as its first renewal
+        starting = (
+            self._lease is None and now - self._watch_started_at < LEASE_FRESH_SECONDS
+        )  # it can't have seen a renewal yet
+        renews = starting or self._claims.is_lease_fresh(now)  # a new leader's claim counts as its first renewal
         return stored.value.node if renews else None
 
     def _is_leader_known_gone(self, now: float) -> bool:
         """Return whether Raft shows that the leader is gone or is handing over, whatever the lease says."""
         raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
-        was_handed_over = raft is not None and stored is not None and raft.given_by == stored.value.node
-        return was_handed_over or self._claims.was_in_touch(now)
+        was_handed_over = raft is not None and stored is not None and raft.handed_over_by == stored.value.node
+        return was_handed_over or self._claims.had_recent_contact(now)
 
     def _healthy_other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
         leader = self._renewing_leader(now)
-        is_handing_over = raft.given_by == leader and self._claims.permits(raft.term)
-        return leader if leader is not None and raft.hears(leader) and not is_handing_over else None
+        is_handing_over = raft.handed_over_by == leader and self._claims.election_permits_claim(raft.term)
+        return leader if leader is not None and raft.is_responsive(leader) and not is_handing_over else None
 
     async def _vote(self, group: asyncio.TaskGroup) -> None:
         await self._shared.wait()
@@ -202,23 +212,23 @@ class Leadership:
 
         def tick() -> None:
             eligible = self._why_ineligible() is None and not self._stopping.is_set()
-            election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
+            election.tick(group, eligible=eligible, had_leader=self._mirror.epoch is not None)
             if election.raft is not None:
                 now = time.monotonic()
                 if self._mirror.epoch is None:
-                    self._claims.unled(now)
+                    self._claims.record_no_leader_yet(now)
                 elif self._healthy_other_leader(election.raft, now) is not None:
-                    self._claims.heard(now)
+                    self._claims.record_leader_contact(now)
                 self._transfer_raft_role(election.raft, now)
-                if eligible and not self._claiming and self._claims.due(now, self._won_election()):
+                if eligible and not self._claiming and self._claims.is_claim_due(now, self._won_election()):
                     self._may_claim.set()
 
-        await run_periodically(tick, TICK)
+        await run_periodically(tick, TICK_INTERVAL_SECONDS)
 
     def _transfer_raft_role(self, raft: Raft, now: float) -> None:
         """If Raft has elected this server although another one leads, hand the elected role to the leader. Otherwise
         only the lease would show when the leader is gone."""
-        if raft.elected and not self._claiming and now - self._raft_transferred_at >= RETURNING:
+        if raft.is_elected and not self._claiming and now - self._raft_transferred_at >= RAFT_TRANSFER_INTERVAL_SECONDS:
             leader = self._healthy_other_leader(raft, now)
             if leader is not None:
                 self._raft_transferred_at = now
@@ -232,18 +242,18 @@ class Leadership:
         if not up and self._mirror.epoch is not None and peer == self._mirror.epoch.value.node:
             self._claims.permit_again()  # if the leader was not the elected server, Raft does not miss it
 
-    def _on_store_change(self, changes: Sequence[Change]) -> None:
+    def _on_store_change(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             if change.kind == self._keys.lease.name:
                 self._lease = change.new
                 if change.new is None:
-                    self._claims.saw(time.monotonic())
+                    self._claims.record_watch_event(time.monotonic())
                 elif change.new.released:
-                    self._claims.released()
+                    self._claims.record_release()
                 else:
-                    self._claims.renewed(time.monotonic(), change.new.epoch)
+                    self._claims.record_renewal(time.monotonic(), change.new.epoch)
             else:
-                self._claims.saw(time.monotonic())
+                self._claims.record_watch_event(time.monotonic())
                 self._note_epoch()
                 self._epoch_changed.set()
 
@@ -260,22 +270,26 @@ class Leadership:
     async def _claim(self) -> Versioned[Epoch] | None:
         """Claim the lead. Return the epoch, or None if that fails."""
         started_at, won = time.monotonic(), self._won_election()
-        permitted = self._election is None or self._claims.permits(won)
-        if not permitted and not self._claims.due(started_at, won):  # a renewal has arrived since this task was woken
+        permitted = self._election is None or self._claims.election_permits_claim(won)
+        if not permitted and not self._claims.is_claim_due(
+            started_at, won
+        ):  # a renewal has arrived since this task was woken
             return None
-        self._claims.claimed(started_at, won)
+        self._claims.record_claim(started_at, won)
         try:
             guards = await (self._guards_after_election(started_at) if permitted else self._guards_after_expiry())
             if guards is None:
                 return None
-            epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest_epoch)
-        except Conflict:
+            epoch = await claim_leadership(
+                self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest_epoch
+            )
+        except StoreConflictError:
             log.info("another server claimed the lead first")
             return None
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
             self._claims.permit_again()
-            await asyncio.sleep(RECLAIM)
+            await asyncio.sleep(CLAIM_RETRY_SECONDS)
             return None
         self._renewed_at = started_at
         return epoch
@@ -304,9 +318,11 @@ class Leadership:
         older = expired is None and entry is not None and entry.revision <= self._first_revision
         if lease != expired and not older:
             self._lease = lease
-            self._claims.found_renewed(time.monotonic())
+            self._claims.record_lease_change(time.monotonic())
             return None
-        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
+        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard_unchanged(
+            self._keys.epoch(), epoch
+        )
 
     # ---- lead, step down
 
@@ -316,23 +332,23 @@ class Leadership:
         extra = {"epoch": epoch.value.epoch}
         try:
             async with asyncio.TaskGroup() as group:
-                renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
+                renewing = start_critical_task(group, self._renew_lease(epoch), "the lease's renewal")
                 await self._catch_up(epoch)
                 self._term = term = self._create_term(epoch)
                 self.epoch = self._last_own_epoch = epoch.value.epoch
                 if self._stopping.is_set():
                     term.stop()
-                await asyncio.wait([needed(group, term.run(), "leading", asked=self._stopping.is_set)])
+                await asyncio.wait([start_critical_task(group, term.run(), "leading", may_end=self._stopping.is_set)])
                 renewing.cancel()
-        except* Outdated as errors:
-            first = leaves(errors)[0]
-            seen = first.seen if isinstance(first, Outdated) else 0
+        except* OutdatedEpochError as errors:
+            first = flatten_exceptions(errors)[0]
+            seen = first.seen if isinstance(first, OutdatedEpochError) else 0
             log.warning("%s, which is higher than this leader's", first, extra=extra)
-        except* Deposed as errors:
-            log.warning("no longer leading: %s", leaves(errors)[0], extra=extra)
-        except* TaskEnded as errors:
-            log.error("stepping down: %s", leaves(errors)[0], exc_info=errors, extra=extra)
-            await asyncio.sleep(RECLAIM)
+        except* LeadershipLostError as errors:
+            log.warning("no longer leading: %s", flatten_exceptions(errors)[0], extra=extra)
+        except* TaskEndedError as errors:
+            log.error("stepping down: %s", flatten_exceptions(errors)[0], exc_info=errors, extra=extra)
+            await asyncio.sleep(CLAIM_RETRY_SECONDS)
         finally:
             self._term = None
             self.epoch = 0
@@ -342,16 +358,18 @@ class Leadership:
         """Wait until the mirror shows the claim. If the store was restored to an older state, write the current runs
         back. Raises LeadershipLostError."""
         try:
-            async with asyncio.timeout(SHOWN):
+            async with asyncio.timeout(CLAIM_VISIBLE_TIMEOUT_SECONDS):
                 while self._mirror.epoch != epoch:
                     self._epoch_changed.clear()
                     await self._epoch_changed.wait()
-            await write_back(self._store, self._keys, self._mirror, epoch)
+            await write_back_runs(self._store, self._keys, self._mirror, epoch)
         except TimeoutError:
-            raise Deposed(f"the watch of the store has not shown the claim for {SHOWN:.0f} s") from None
+            raise LeadershipLostError(
+                f"the watch of the store has not shown the claim for {CLAIM_VISIBLE_TIMEOUT_SECONDS:.0f} s"
+            ) from None
         except StoreError as error:
             self._claims.permit_again()
-            raise Deposed(f"the current runs can't be written back to the store: {error}") from error
+            raise LeadershipLostError(f"the current runs can't be written back to the store: {error}") from error
 
     async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
         """Keep renewing the lease. Raises LeadershipLostError once the store has confirmed nothing for
@@ -363,30 +381,36 @@ class Leadership:
         guards = [Guard(self._keys.epoch(), epoch.revision)]
         confirmed_at = time.monotonic()
         for number in count(1):
-            record = Renewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
-            started_at, slowdown = time.monotonic(), self._claims.stretch
+            record = LeaseRenewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
+            started_at, slowdown = time.monotonic(), self._claims.slowdown_factor
             try:
-                async with asyncio.timeout(max(confirmed_at + STEP_DOWN * slowdown - started_at, 0)):
+                async with asyncio.timeout(max(confirmed_at + STEP_DOWN_AFTER_SECONDS * slowdown - started_at, 0)):
                     await self._store.commit(guards, [record])
-            except Conflict:
-                raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
+            except StoreConflictError:
+                raise LeadershipLostError(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
-                time_limit = slowdown * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
+                time_limit = slowdown * (
+                    STEP_DOWN_AFTER_SECONDS
+                    if isinstance(error, OutcomeUnknownError | TimeoutError)
+                    else LEASE_FRESH_SECONDS
+                )
                 # timers may fire early
                 if isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= time_limit:
                     reason = str(error) or "the store does not answer"
-                    raise Deposed(f"the lease could not be renewed for {time_limit:.0f} s: {reason}") from error
-                await asyncio.sleep(RENEWAL / 5)
+                    raise LeadershipLostError(
+                        f"the lease could not be renewed for {time_limit:.0f} s: {reason}"
+                    ) from error
+                await asyncio.sleep(RENEWAL_INTERVAL_SECONDS / 5)
             else:
                 self._renewed_at, confirmed_at = started_at, time.monotonic()
-                await asyncio.sleep(max(started_at + RENEWAL - confirmed_at, 0))
+                await asyncio.sleep(max(started_at + RENEWAL_INTERVAL_SECONDS - confirmed_at, 0))
 
     async def _raise_epoch_above(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
         self._highest_epoch, self._renewed_at = max(self._highest_epoch, seen), time.monotonic()
         try:
-            return await outbid(self._store, self._keys, stored, seen, time.time_ns)
-        except Conflict:
+            return await raise_epoch_above(self._store, self._keys, stored, seen, time.time_ns)
+        except StoreConflictError:
             log.info("another server leads", extra={"epoch": stored.value.epoch})
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
@@ -404,11 +428,11 @@ class Leadership:
         self._epoch_changed.clear()
         raft.hand_over()
         try:
-            async with asyncio.timeout(HANDOVER):
+            async with asyncio.timeout(HANDOVER_TIMEOUT_SECONDS):
                 record = Put(self._keys.lease(), encode(Lease(stored.value.epoch, 0, released=True)))
                 await self._store.commit([Guard(self._keys.epoch(), stored.revision)], [record])
                 await self._epoch_changed.wait()
-        except Conflict:
+        except StoreConflictError:
             return
         except (StoreError, TimeoutError) as error:
             log.warning("no server has taken over the lead: %s", str(error) or "no other server claimed")

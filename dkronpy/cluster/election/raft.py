@@ -21,19 +21,19 @@ from pysyncobj import SyncObj, SyncObjConf
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 
-TIMEOUT: Final = (0.2, 0.4)
+ELECTION_TIMEOUT_SECONDS: Final = (0.2, 0.4)
 """Seconds without the leader's heartbeat after which a follower asks for votes. Drawn at random from this range."""
-HEARTBEAT: Final = 0.06
-FALLBACK: Final = 0.6
+HEARTBEAT_SECONDS: Final = 0.06
+LEADER_FALLBACK_SECONDS: Final = 0.6
 """Seconds without answers from a quorum after which a leader steps back."""
-TICK: Final = 0.025
-FROZEN = 0.1
+TICK_INTERVAL_SECONDS: Final = 0.025
+MIN_FREEZE_SECONDS = 0.1
 """A longer gap between ticks means that this server was frozen. It then gets a grace period to hear from its peers."""
-FORGIVEN = 1.5
+MAX_TOLERATED_FREEZE_SECONDS = 1.5
 """There is no grace period after a longer freeze, because a leader has then lost its lease, or nearly."""
-FORGIVEN_EACH: Final = 2.0
+FREEZE_GRACE_INTERVAL_SECONDS: Final = 2.0
 """The least time between grace periods. Otherwise a server that freezes all the time would wait forever."""
-SILENT: Final = 0.35
+MAX_LEADER_SILENCE_SECONDS: Final = 0.35
 """Seconds without a message from the leader after which another elected server may replace it. They are counted by
 calls of `tick`, which are late if the processors are busy: the leader's messages are then late as well."""
 
@@ -57,7 +57,7 @@ _NO_OP: Final = b"\x01"
 logging.getLogger("pysyncobj").setLevel(logging.CRITICAL + 1)
 
 
-class BadMessage(ValueError):
+class InvalidRaftMessageError(ValueError):
     """A peer has sent something that does not belong to an election."""
 
 
@@ -124,15 +124,15 @@ class Raft:
         self._last_tick_at = self._grace_started_at = float("-inf")
         self._conf = SyncObjConf(
             autoTick=False,
-            raftMinTimeout=TIMEOUT[0],
-            raftMaxTimeout=TIMEOUT[1],
-            appendEntriesPeriod=HEARTBEAT,
-            leaderFallbackTimeout=FALLBACK,
+            raftMinTimeout=ELECTION_TIMEOUT_SECONDS[0],
+            raftMaxTimeout=ELECTION_TIMEOUT_SECONDS[1],
+            appendEntriesPeriod=HEARTBEAT_SECONDS,
+            leaderFallbackTimeout=LEADER_FALLBACK_SECONDS,
             appendEntriesUseBatch=True,
             dynamicMembershipChange=False,
             logCompactionMinEntries=2**31,
             logCompactionMinTime=2**31,
-            connectionTimeout=FALLBACK,
+            connectionTimeout=LEADER_FALLBACK_SECONDS,
         )
         self._raft = self._create_sync_obj()
 
@@ -146,7 +146,7 @@ class Raft:
         return None if node is None else node.id
 
     @property
-    def elected(self) -> bool:
+    def is_elected(self) -> bool:
         return self._raft._isLeader()
 
     @property
@@ -155,48 +155,54 @@ class Raft:
         return self._raft.raftCurrentTerm
 
     @property
-    def given_by(self) -> str | None:
+    def handed_over_by(self) -> str | None:
         """The server that handed the leadership to this one, or None if it was won by votes."""
         return (
             self._last_handover[0] if self._last_handover is not None and self._last_handover[1] == self.term else None
         )
 
-    def hears(self, peer: str) -> bool:
+    def is_responsive(self, peer: str) -> bool:
         """Return whether a peer is connected and has sent a message within `MAX_LEADER_SILENCE_SECONDS`."""
-        return peer in self._connected and self._listening_seconds - self._last_message_at[peer] < SILENT
+        return (
+            peer in self._connected
+            and self._listening_seconds - self._last_message_at[peer] < MAX_LEADER_SILENCE_SECONDS
+        )
 
     def tick(self) -> None:
         """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`."""
         in_grace = self._update_freeze_grace(time.monotonic())
-        if self.elected or (self.eligible and not in_grace):
+        if self.is_elected or (self.eligible and not in_grace):
             self._raft.doTick(0)
-        if self.elected and not self.eligible:
+        if self.is_elected and not self.eligible:
             self.hand_over()
 
     def _update_freeze_grace(self, now: float) -> bool:
         """Return whether this server was frozen until just now, and must first listen for the others."""
         gap, self._last_tick_at = now - self._last_tick_at, now
-        self._listening_seconds += min(gap, TICK)
-        if FROZEN < gap < FORGIVEN and now - self._grace_started_at > FORGIVEN_EACH:
+        self._listening_seconds += min(gap, TICK_INTERVAL_SECONDS)
+        if (
+            MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
+            and now - self._grace_started_at > FREEZE_GRACE_INTERVAL_SECONDS
+        ):
             self._grace_started_at = now
-            self._conf.leaderFallbackTimeout = FALLBACK + gap
-        in_grace = now - self._grace_started_at < TIMEOUT[0]
+            self._conf.leaderFallbackTimeout = LEADER_FALLBACK_SECONDS + gap
+        in_grace = now - self._grace_started_at < ELECTION_TIMEOUT_SECONDS[0]
         if not in_grace:
-            self._conf.leaderFallbackTimeout = FALLBACK
+            self._conf.leaderFallbackTimeout = LEADER_FALLBACK_SECONDS
         return in_grace
 
     def hand_over(self, to: str | None = None) -> None:
         """Ask another server, `to` or any, to take the leadership at once. Do nothing if this server is not elected."""
-        if self.elected:
+        if self.is_elected:
             self._raft.transferLeadership(None if to is None else self._nodes[to])
 
-    def connected(self, peer: str) -> None:
+    def on_connect(self, peer: str) -> None:
         """Note that messages reach this peer from now on."""
         if peer in self._nodes:
             self._connected.add(peer)
             self._transport.connected(self._nodes[peer])
 
-    def disconnected(self, peer: str) -> None:
+    def on_disconnect(self, peer: str) -> None:
         """Note that the connection to this peer is lost."""
         if peer not in self._nodes:
             return
@@ -213,7 +219,7 @@ class Raft:
         node = self._nodes.get(peer)
         if node is None:
             return
-        validated = check(message)
+        validated = validate_message(message)
         kind = validated["type"]
         now = time.monotonic()
         self._last_message_at[peer] = self._listening_seconds
@@ -228,13 +234,15 @@ class Raft:
             self._request_votes_now(node, validated)
             self._last_handover = peer, self.term
             return
-        has_live_leader = self.elected or (self.leader not in (None, peer) and now - self._leader_heard_at < TIMEOUT[0])
+        has_live_leader = self.is_elected or (
+            self.leader not in (None, peer) and now - self._leader_heard_at < ELECTION_TIMEOUT_SECONDS[0]
+        )
         if kind != "request_vote" or validated["at_once"] or not has_live_leader:
             self._transport.received(node, validated)
 
     def _request_votes_now(self, leader: Node, message: dict[str, Any]) -> None:
         """Request votes at once because the leader is leaving or gone, also from servers that have not noticed that."""
-        self._transport.at_once_until = time.monotonic() + TIMEOUT[1]
+        self._transport.at_once_until = time.monotonic() + ELECTION_TIMEOUT_SECONDS[1]
         self._transport.received(leader, message)
         self._raft.doTick(0)
 
@@ -243,7 +251,7 @@ class Raft:
         cut off, and the others ignore its requests for votes. There is no log that a restart could lose."""
         if self._ahead_since is None:
             self._ahead_since = now
-        elif now - self._ahead_since > HEARTBEAT and not self.elected:
+        elif now - self._ahead_since > HEARTBEAT_SECONDS and not self.is_elected:
             self._ahead_since = None
             self._raft.destroy()
             self._raft = self._create_sync_obj()
@@ -255,20 +263,20 @@ class Raft:
         self._raft.destroy()
 
 
-def check(message: object) -> dict[str, Any]:
+def validate_message(message: object) -> dict[str, Any]:
     """Return a received message with only the allowed fields. Raises InvalidRaftMessageError."""
     if not isinstance(message, dict):
-        raise BadMessage("an election message is a map")
+        raise InvalidRaftMessageError("an election message is a map")
     raw: dict[object, object] = message
     kind = raw.get("type")
     fields = _MESSAGE_FIELDS.get(kind) if isinstance(kind, str) else None
     if fields is None or not isinstance(kind, str):
-        raise BadMessage(f"unknown election message {str(kind)[:40]!r}")
+        raise InvalidRaftMessageError(f"unknown election message {str(kind)[:40]!r}")
     validated: dict[str, Any] = {"type": kind}
     for name, types in fields.items():
         value = raw.get(name)
         if type(value) not in types or (isinstance(value, int) and not 0 <= value < 2**53):
-            raise BadMessage(f"{kind}: bad {name}")
+            raise InvalidRaftMessageError(f"{kind}: bad {name}")
         validated[name] = value
     if kind == "append_entries":
         entries: list[object] = validated["entries"]
@@ -282,4 +290,4 @@ def _validate_entry(entry: object) -> tuple[bytes, int, int]:
         case [bytes(command), int(index), int(term)] if command == _NO_OP and 0 <= index < 2**53 and 0 <= term < 2**53:
             return command, index, term
         case _:
-            raise BadMessage("append_entries: an entry that carries data")
+            raise InvalidRaftMessageError("append_entries: an entry that carries data")

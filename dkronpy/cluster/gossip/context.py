@@ -12,7 +12,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from dkronpy.cluster.gossip.codec.messages import Address, Ping
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, GossipPing
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- The errors of gossip.
@@ -40,7 +40,7 @@ class RejectedError(UnreachableError):
 class SendPacket(msgspec.Struct, frozen=True):
     """Send these messages in one datagram, with a checksum if the receiver supports it."""
 
-    to: Address
+    to: GossipAddress
     messages: tuple[bytes, ...]
     crc: bool
 
@@ -48,15 +48,15 @@ class SendPacket(msgspec.Struct, frozen=True):
 class StreamPing(msgspec.Struct, frozen=True):
     """Ping over TCP. Report an Ack that arrives before `deadline` with `on_stream_ack`."""
 
-    to: Address
-    ping: Ping
+    to: GossipAddress
+    ping: GossipPing
     deadline: TimeNs
 
 
 class StartPushPull(msgspec.Struct, frozen=True):
     """Exchange the full membership state with the node over TCP, which memberlist calls a push/pull."""
 
-    to: Address
+    to: GossipAddress
 
 
 class MembersChanged(msgspec.Struct, frozen=True):
@@ -66,7 +66,7 @@ class MembersChanged(msgspec.Struct, frozen=True):
 class NameLost(msgspec.Struct, frozen=True):
     """Most members voted that this node's name belongs to the node at `address`. This one must stop."""
 
-    address: Address
+    address: GossipAddress
 
 
 class KeyringChanged(msgspec.Struct, frozen=True):
@@ -136,7 +136,7 @@ class Timer:
         self.action = None
 
 
-class Context:
+class GossipContext:
     """Holds the current monotonic time, the timers, a random generator and the pending effects."""
 
     def __init__(self, rng: random.Random) -> None:
@@ -146,7 +146,7 @@ class Context:
         self._timer_count = 0
         self._effects: list[Effect] = []
 
-    def after(self, delay: DurationNs, action: Callable[[], None]) -> Timer:
+    def call_later(self, delay: DurationNs, action: Callable[[], None]) -> Timer:
         self._timer_count += 1
         timer = Timer(self.now + delay, self._timer_count, action)
         heapq.heappush(self._timers, timer)
@@ -169,13 +169,13 @@ class Context:
             if action is not None:
                 action()
 
-    def deadline(self) -> TimeNs | None:
+    def next_deadline(self) -> TimeNs | None:
         """Return when the next timer is due."""
         while self._timers and self._timers[0].action is None:
             heapq.heappop(self._timers)
         return self._timers[0].when if self._timers else None
 
-    def take(self) -> list[Effect]:
+    def take_effects(self) -> list[Effect]:
         """Return and clear the effects, in order."""
         effects = self._effects
         self._effects = []

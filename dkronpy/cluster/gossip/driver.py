@@ -12,16 +12,16 @@ from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
 from dkronpy.cluster.gossip.codec.framing import (
-    MAX_PACKET,
-    Keyring,
+    MAX_PACKET_BYTES,
+    GossipKeyring,
     PushPull,
+    StreamDecoder,
     StreamMessage,
-    StreamReader,
     make_packet,
     make_stream,
     read_packet,
 )
-from dkronpy.cluster.gossip.codec.messages import Ack, Address, Ping, Refusal, User
+from dkronpy.cluster.gossip.codec.messages import GossipAck, GossipAddress, GossipPing, StreamRefusal, UserMessage
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.context import (
     Effect,
@@ -33,7 +33,7 @@ from dkronpy.cluster.gossip.context import (
 )
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE, bound, family
+from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, address_family, bind_socket
 
 log = logging.getLogger(__name__)
 
@@ -54,19 +54,24 @@ _LARGE_STATE_NODES: Final = 50
 _RECEIVE_BUFFER_BYTES: Final = 2 << 20
 
 
-class Driver:
+class GossipDriver:
     """Feeds the state machine and carries out its effects, such as sending packets. Other effects go to `on_effect`.
 
     Call `open`, then `run`, then the other methods, all in one event loop. `clock` must be monotonic."""
 
     def __init__(
-        self, serf: Serf, *, keyring: Keyring | None, clock: Callable[[], TimeNs], on_effect: Callable[[Effect], None]
+        self,
+        serf: Serf,
+        *,
+        keyring: GossipKeyring | None,
+        clock: Callable[[], TimeNs],
+        on_effect: Callable[[Effect], None],
     ) -> None:
         self._serf = serf
         self._keyring = keyring
         self._clock = clock
         self._on_effect = on_effect
-        self._waiting: deque[tuple[bytes, Address, TimeNs]] = deque()
+        self._waiting: deque[tuple[bytes, GossipAddress, TimeNs]] = deque()
         self._wake = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at: TimeNs | None = None
@@ -89,7 +94,7 @@ class Driver:
         self._socket = sockets.datagram
         self._transport, _ = await loop.create_datagram_endpoint(lambda: self._datagrams, sock=self._socket)
         self._server = await asyncio.start_server(self._on_connection, sock=sockets.stream, backlog=_MAX_STREAMS)
-        self.do(self._serf.start)
+        self.apply(self._serf.start)
 
     async def run(self) -> None:
         """Handle datagrams and timers until cancelled. It only ends with an exception if there is a bug."""
@@ -115,7 +120,7 @@ class Driver:
         if self._server is not None:
             self._server.close()
 
-    def do(self, action: Callable[[], object]) -> None:
+    def apply(self, action: Callable[[], object]) -> None:
         """Call a method of the state machine at the current time, and carry out the effects. Timers that are due run
         later, once the waiting datagrams are read."""
         self._serf.set_time(self._clock())
@@ -124,7 +129,7 @@ class Driver:
 
     # ---- datagrams and time
 
-    def _on_datagram(self, data: bytes, sender: Address) -> None:
+    def _on_datagram(self, data: bytes, sender: GossipAddress) -> None:
         if len(self._waiting) >= _MAX_QUEUED_DATAGRAMS:
             self._dropped += 1
             if _should_log(self._dropped):
@@ -135,7 +140,7 @@ class Driver:
 
     async def _process_pending(self) -> None:
         await self._read_waiting()
-        deadline = self._serf.deadline()
+        deadline = self._serf.next_deadline()
         if deadline is not None and self._clock() - deadline > _SUSPENSION_THRESHOLD_NS:
             self._drain_socket()
             await self._read_waiting()
@@ -159,9 +164,9 @@ class Driver:
         assert self._socket is not None
         with suppress(OSError):  # BlockingIOError: there are no more
             while len(self._waiting) < _MAX_QUEUED_DATAGRAMS:
-                self._datagrams.datagram_received(*self._socket.recvfrom(MAX_PACKET + 1))
+                self._datagrams.datagram_received(*self._socket.recvfrom(MAX_PACKET_BYTES + 1))
 
-    def _receive(self, data: bytes, sender: Address) -> None:
+    def _receive(self, data: bytes, sender: GossipAddress) -> None:
         try:
             for message in read_packet(data, self._keyring):
                 self._serf.handle(message, sender)
@@ -170,7 +175,7 @@ class Driver:
 
     def _run_effects(self) -> None:
         """Carry out the effects, and set the timer for the state machine's next deadline."""
-        for effect in self._serf.take():
+        for effect in self._serf.take_effects():
             match effect:
                 case SendPacket():
                     self._send(effect)
@@ -180,7 +185,7 @@ class Driver:
                     self._start(self._try_push_pull(effect.to))
                 case _:
                     self._on_effect(effect)
-        deadline = self._serf.deadline()
+        deadline = self._serf.next_deadline()
         if deadline != self._timer_at:
             if self._timer is not None:
                 self._timer.cancel()
@@ -198,7 +203,7 @@ class Driver:
         assert self._socket is not None
         data = make_packet(effect.messages, crc=effect.crc, compress=self._serf.profile.compress, keyring=self._keyring)
         try:
-            if family(effect.to.host) == self._socket.family:
+            if address_family(effect.to.host) == self._socket.family:
                 self._transport.sendto(data, effect.to)
             else:
                 self._other_family_socket = self._other_family_socket or _for_other_family(self._socket)
@@ -214,19 +219,19 @@ class Driver:
 
     # ---- outgoing TCP streams
 
-    async def push_pull(self, to: Address, *, join: bool = False) -> None:
+    async def push_pull(self, to: GossipAddress, *, join: bool = False) -> None:
         """Push/pull: exchange the full state with the node at that address. Raises UnreachableError."""
         response = await self._request(to, self._serf.state(join=join), self._serf.profile.stream_timeout)
-        if isinstance(response, Refusal):
+        if isinstance(response, StreamRefusal):
             raise RejectedError(f"{to} rejected this node: {response.error}")
         if not isinstance(response, PushPull):
             raise UnreachableError(f"{to} didn't answer with its state")
         try:
-            self.do(lambda: self._serf.merge(response))
+            self.apply(lambda: self._serf.merge(response))
         except CodecError as error:
             raise UnreachableError(f"{to} sent an invalid state: {error}") from error
 
-    async def _try_push_pull(self, to: Address) -> None:
+    async def _try_push_pull(self, to: GossipAddress) -> None:
         try:
             await self.push_pull(to)
         except UnreachableError as error:
@@ -238,10 +243,10 @@ class Driver:
         except UnreachableError as error:
             log.debug("%s", error)
             return
-        if isinstance(response, Ack):
-            self.do(lambda: self._serf.on_stream_ack(response.seq_no))
+        if isinstance(response, GossipAck):
+            self.apply(lambda: self._serf.on_stream_ack(response.seq_no))
 
-    async def _request(self, to: Address, message: StreamMessage, timeout: DurationNs) -> StreamMessage:
+    async def _request(self, to: GossipAddress, message: StreamMessage, timeout: DurationNs) -> StreamMessage:
         try:
             async with asyncio.timeout(max(0, timeout) / SECOND):
                 reader, writer = await asyncio.open_connection(to.host, to.port)
@@ -285,7 +290,7 @@ class Driver:
                     await self._respond(await self._read(reader), writer)
                 except CodecError as error:
                     log.warning("rejected a stream from %s: %s", peer, error)
-                    await self._write(writer, Refusal(str(error)))
+                    await self._write(writer, StreamRefusal(str(error)))
         except OSError as error:
             log.debug("a stream from %s ended early: %r", peer, error)
 
@@ -293,18 +298,18 @@ class Driver:
         match message:
             case PushPull():
                 await self._write(writer, self._serf.state())
-                self.do(lambda: self._serf.merge(message))
-            case Ping():
+                self.apply(lambda: self._serf.merge(message))
+            case GossipPing():
                 if message.node in ("", self._serf.name):
-                    await self._write(writer, Ack(message.seq_no))
-            case User():
-                self.do(lambda: self._serf.receive(message.body))
+                    await self._write(writer, GossipAck(message.seq_no))
+            case UserMessage():
+                self.apply(lambda: self._serf.receive(message.body))
             case _:
                 raise CodecError(f"unexpected {type(message).__name__}")
 
     async def _read(self, reader: asyncio.StreamReader) -> StreamMessage:
         """Read one message from the stream. Raises CodecError and OSError."""
-        stream = StreamReader(self._keyring)
+        stream = StreamDecoder(self._keyring)
         size = 0
         while data := await reader.read(_READ_CHUNK_BYTES):
             size += len(data)
@@ -328,12 +333,12 @@ def _should_log(count: int) -> bool:
 
 
 class _Datagrams(asyncio.DatagramProtocol):
-    def __init__(self, on_datagram: Callable[[bytes, Address], None]) -> None:
+    def __init__(self, on_datagram: Callable[[bytes, GossipAddress], None]) -> None:
         self._on_datagram = on_datagram
 
     def datagram_received(self, data: bytes, addr: tuple[str | Any, int]) -> None:
-        if len(data) <= MAX_PACKET:
-            self._on_datagram(data, Address(addr[0], addr[1]))
+        if len(data) <= MAX_PACKET_BYTES:
+            self._on_datagram(data, GossipAddress(addr[0], addr[1]))
 
     def error_received(self, exc: Exception) -> None:
         log.debug("a datagram wasn't delivered: %s", exc)
@@ -354,11 +359,11 @@ class Sockets(NamedTuple):
         self.datagram.close()
 
 
-def bind(address: Address) -> Sockets:
+def bind(address: GossipAddress) -> Sockets:
     """Open the sockets. Port 0 picks a free port. Raises OSError."""
-    stream = bound(*address)
+    stream = bind_socket(*address)
     try:
-        sockets = Sockets(stream, bound(address.host, stream.getsockname()[1], socket.SOCK_DGRAM))
+        sockets = Sockets(stream, bind_socket(address.host, stream.getsockname()[1], socket.SOCK_DGRAM))
     except OSError:
         stream.close()
         raise
@@ -371,14 +376,14 @@ def bind(address: Address) -> Sockets:
 def _for_other_family(own: socket.socket) -> socket.socket:
     """Return a socket that sends to members of the other IP version, and only on loopback if `own` does. Nobody reads
     it: answers go to the address that a message names. Raises OSError."""
-    loopback, anywhere = ("::1", EVERYWHERE) if own.family == socket.AF_INET else ("127.0.0.1", ALL_IPV4)
-    return bound(loopback if ip_address(own.getsockname()[0]).is_loopback else anywhere, 0, socket.SOCK_DGRAM)
+    loopback, anywhere = ("::1", ALL_INTERFACES) if own.family == socket.AF_INET else ("127.0.0.1", ALL_IPV4)
+    return bind_socket(loopback if ip_address(own.getsockname()[0]).is_loopback else anywhere, 0, socket.SOCK_DGRAM)
 
 
-async def resolve(host: str, port: int) -> list[Address]:
+async def resolve(host: str, port: int) -> list[GossipAddress]:
     """Look up the addresses of a name. Raises UnreachableError."""
     try:
         addresses = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_DGRAM)
     except OSError as error:
         raise UnreachableError(f"can't resolve {host}: {error.strerror or error}") from error
-    return list(dict.fromkeys(Address(str(address[0]), port) for *_, address in addresses))
+    return list(dict.fromkeys(GossipAddress(str(address[0]), port) for *_, address in addresses))

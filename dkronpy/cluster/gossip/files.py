@@ -11,10 +11,10 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.gossip.codec.framing import Keyring
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.context import GossipError
-from dkronpy.cluster.gossip.serf.serf import Clocks
+from dkronpy.cluster.gossip.serf.serf import LamportTimes
 
 log = logging.getLogger(__name__)
 
@@ -22,11 +22,11 @@ _MEMBERS_FILE_NAME: Final = "members.json"
 _KEYRING_FILE_NAME: Final = "keyring.json"
 
 
-class Remembered(msgspec.Struct, frozen=True):
+class SavedMembers(msgspec.Struct, frozen=True):
     """The other members, and the Lamport clocks."""
 
-    members: dict[str, Address] = msgspec.field(default_factory=dict[str, Address])
-    clocks: Clocks = Clocks()
+    members: dict[str, GossipAddress] = msgspec.field(default_factory=dict[str, GossipAddress])
+    clocks: LamportTimes = LamportTimes()
 
 
 class _SavedKeyring(msgspec.Struct, frozen=True):
@@ -44,24 +44,24 @@ class GossipFiles:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
-    def load(self) -> Remembered:
+    def load_members(self) -> SavedMembers:
         """Load the members. Returns an empty record if the file doesn't exist or can't be read."""
         try:
-            return msgspec.json.decode((self._directory / _MEMBERS_FILE_NAME).read_bytes(), type=Remembered)
+            return msgspec.json.decode((self._directory / _MEMBERS_FILE_NAME).read_bytes(), type=SavedMembers)
         except FileNotFoundError:
-            return Remembered()
+            return SavedMembers()
         except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
             log.warning("can't read the members from before the restart: %s", error)
-            return Remembered()
+            return SavedMembers()
 
-    def save(self, members: Remembered) -> None:
+    def save_members(self, members: SavedMembers) -> None:
         # Losing this only delays the rejoin.
         self._write(_MEMBERS_FILE_NAME, msgspec.json.encode(members), durable=False)
 
-    def forget(self) -> None:
+    def delete_members(self) -> None:
         (self._directory / _MEMBERS_FILE_NAME).unlink(missing_ok=True)
 
-    def keyring(self, configured: bytes) -> Keyring:
+    def load_keyring(self, configured: bytes) -> GossipKeyring:
         """Load the keyring. If the configured key has changed since, it becomes the primary key, and the others still
         decrypt. Raises GossipError."""
         try:
@@ -75,18 +75,18 @@ class GossipFiles:
                     "nodes use the configured one again, delete %s and restart this node",
                     self._directory / _KEYRING_FILE_NAME,
                 )
-            return Keyring(dict.fromkeys(keys), found.removed)
+            return GossipKeyring(dict.fromkeys(keys), found.removed)
         except FileNotFoundError:
-            return Keyring([configured])
+            return GossipKeyring([configured])
         except (OSError, ValueError, msgspec.DecodeError) as error:
             raise GossipError(
                 f"can't read the keyring {self._directory / _KEYRING_FILE_NAME} ({error}): fix it, or delete it "
                 "to start with the configured key"
             ) from error
 
-    def save_keyring(self, keyring: Keyring, configured: bytes) -> None:
+    def save_keyring(self, keyring: GossipKeyring, configured: bytes) -> None:
         keys = [base64.b64encode(key).decode() for key in keyring.keys]
-        saved = _SavedKeyring(keys, _fingerprint(configured), keyring.removed)
+        saved = _SavedKeyring(keys, _fingerprint(configured), keyring.removed_digests)
         self._write(_KEYRING_FILE_NAME, msgspec.json.encode(saved), durable=True)
 
     def _write(self, name: str, data: bytes, *, durable: bool) -> None:

@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cluster.gossip.codec.framing import Keyring, MissingKeyError, key_digest
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring, MissingKeyError, key_digest
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
 from dkronpy.cluster.gossip.context import (
@@ -31,17 +31,17 @@ from dkronpy.cluster.gossip.context import (
     RejectedError,
     UnreachableError,
 )
-from dkronpy.cluster.gossip.driver import Driver, bind, resolve
-from dkronpy.cluster.gossip.files import GossipFiles, Remembered
-from dkronpy.cluster.gossip.profile import LAN, Profile
-from dkronpy.cluster.gossip.serf.internal_queries import InternalName
+from dkronpy.cluster.gossip.driver import GossipDriver, bind, resolve
+from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
+from dkronpy.cluster.gossip.profile import LAN, GossipProfile
+from dkronpy.cluster.gossip.serf.internal_queries import InternalQueryName
 from dkronpy.cluster.gossip.serf.members import TagsError
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.util.backoff import Backoff
-from dkronpy.util.net.sockets import family
-from dkronpy.util.tasks import needed
+from dkronpy.util.net.sockets import address_family
+from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
@@ -56,11 +56,11 @@ class GossipSettings:
     """The settings of a node's gossip. `directory` holds its files, and `key` encrypts the traffic."""
 
     name: str
-    bind: Address
-    advertise: Address
+    bind: GossipAddress
+    advertise: GossipAddress
     directory: Path
     tags: Mapping[str, str] = field(default_factory=dict[str, str])
-    profile: Profile = LAN
+    profile: GossipProfile = LAN
     key: bytes | None = None
 
 
@@ -130,12 +130,12 @@ class Gossip:
         self._saves_members = True
         self._saving = asyncio.Lock()
         """This lock keeps a write in progress from recreating the members' file after `leave` has deleted it."""
-        self.rejection: str | None = None
+        self.join_rejection: str | None = None
         """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
-        self.seeds: set[Address] = set()
+        self.seeds: set[GossipAddress] = set()
         """The addresses that the last `join` was given."""
-        self.with_other_key: set[Address] = set()
+        self.key_mismatches: set[GossipAddress] = set()
         """The nodes that answered the last attempt to join them with a key that this node does not have."""
 
     # ---- starting and stopping
@@ -143,15 +143,17 @@ class Gossip:
     async def start(self) -> None:
         """Start to listen. Raises GossipError, with a message that says how to fix it."""
         settings = self._settings
-        self._saved = await asyncio.to_thread(self._files.load)
-        self._keyring: Keyring | None = None
+        self._saved = await asyncio.to_thread(self._files.load_members)
+        self._keyring: GossipKeyring | None = None
         if settings.key is not None:
-            self._keyring = await asyncio.to_thread(self._files.keyring, settings.key)
+            self._keyring = await asyncio.to_thread(self._files.load_keyring, settings.key)
         try:
             address = (await resolve(*settings.bind))[0]
             advertise_addresses = await resolve(*settings.advertise)
             # Prefer an address of the same IP version as the listening socket.
-            advertise = min(advertise_addresses, key=lambda each: family(each.host) != family(address.host))
+            advertise = min(
+                advertise_addresses, key=lambda each: address_family(each.host) != address_family(address.host)
+            )
             sockets = bind(address)
         except (UnreachableError, OSError) as error:
             raise GossipError(f"gossip can't listen on {settings.bind}: {error}") from error
@@ -160,7 +162,7 @@ class Gossip:
                 settings.profile,
                 self._rng,
                 name=settings.name,
-                address=Address(advertise.host, advertise.port or sockets.port),
+                address=GossipAddress(advertise.host, advertise.port or sockets.port),
                 tags=settings.tags,
                 keyring=self._keyring,
                 clocks=self._saved.clocks,
@@ -168,7 +170,7 @@ class Gossip:
         except TagsError as error:
             sockets.close()
             raise GossipError(str(error)) from error
-        self._driver = Driver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
+        self._driver = GossipDriver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
         await self._driver.open(sockets)
 
     async def run(self) -> None:
@@ -176,12 +178,12 @@ class Gossip:
         the same name."""
         self._name_lost = asyncio.get_running_loop().create_future()
         async with asyncio.TaskGroup() as tasks:
-            needed(tasks, self._driver.run(), "gossip")
-            needed(tasks, self._notify_changes(), "report changed members")
-            needed(tasks, self._save_members(), "save the members")
-            needed(tasks, self._save_keys(), "save the keyring")
+            start_critical_task(tasks, self._driver.run(), "gossip")
+            start_critical_task(tasks, self._notify_changes(), "report changed members")
+            start_critical_task(tasks, self._save_members(), "save the members")
+            start_critical_task(tasks, self._save_keys(), "save the keyring")
             if self._keyring is not None:
-                needed(tasks, self._catch_up_on_removals(self._keyring), "catch up on removed keys")
+                start_critical_task(tasks, self._catch_up_on_removals(self._keyring), "catch up on removed keys")
             tasks.create_task(self._rejoin(), name="rejoin")
             await self._name_lost
 
@@ -192,7 +194,7 @@ class Gossip:
     def announce_stop(self) -> None:
         """Tell the other members that this node is stopping, without waiting. They see it as failed at once, and so
         still expect it back."""
-        self._driver.do(self._serf.stop)
+        self._driver.apply(self._serf.stop)
 
     async def leave(self, *, forget: bool = False) -> None:
         """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
@@ -200,16 +202,16 @@ class Gossip:
         self._saves_members = not forget
         if forget:
             async with self._saving:
-                await asyncio.to_thread(self._files.forget)
+                await asyncio.to_thread(self._files.delete_members)
         if not self._leaving:
             self._leaving = True
-            self._driver.do(self._serf.leave)
+            self._driver.apply(self._serf.leave)
         await self._left.wait()
 
     # ---- members
 
     @property
-    def address(self) -> Address:
+    def address(self) -> GossipAddress:
         """The address at which other members reach this node."""
         return self._serf.address
 
@@ -226,19 +228,19 @@ class Gossip:
     def set_tags(self, tags: Mapping[str, str]) -> None:
         """Change this node's tags. Raises GossipError if they are too large."""
         try:
-            self._driver.do(lambda: self._serf.set_tags(tags))
+            self._driver.apply(lambda: self._serf.set_tags(tags))
         except TagsError as error:
             raise GossipError(str(error)) from error
 
     def force_leave(self, name: str) -> None:
         """Make a failed member count as left on all nodes, also on those that know it while this one doesn't. A member
         that is alive stays, and a node of that name can join again."""
-        self._driver.do(lambda: self._serf.force_leave(name))
+        self._driver.apply(lambda: self._serf.force_leave(name))
 
     async def join(self, addresses: Iterable[tuple[str, int]]) -> int:
         """Resolve these names, and join through all of them at once. Returns how many nodes answered, not counting this
         one, and logs those that didn't."""
-        resolved: dict[Address, None] = {}
+        resolved: dict[GossipAddress, None] = {}
         for host, port in addresses:
             try:
                 resolved.update(dict.fromkeys(await resolve(host, port)))
@@ -248,23 +250,23 @@ class Gossip:
         self.seeds = set(resolved)
         self._rejection = ""
         joined = sum(await asyncio.gather(*map(self._join, resolved)))
-        self.rejection = "" if joined else self._rejection
+        self.join_rejection = "" if joined else self._rejection
         return joined
 
-    def missing(self) -> list[Address]:
+    def absent_former_members(self) -> list[GossipAddress]:
         """Return the addresses of the members from before the restart that don't count as alive, in random order."""
-        alive = {member.name for member in self.members() if member.alive}
+        alive = {member.name for member in self.members() if member.is_alive}
         addresses = [at for name, at in self._saved.members.items() if name not in alive and at != self.address]
         return self._rng.sample(addresses, len(addresses))
 
-    async def reach(self, address: Address) -> None:
+    async def try_join(self, address: GossipAddress) -> None:
         """Exchange the lists of members with the node at this address, if there is one."""
         try:
             await self._exchange_members(address)
         except UnreachableError as error:
             log.debug("can't join: %s", error)
 
-    async def _join(self, address: Address) -> bool:
+    async def _join(self, address: GossipAddress) -> bool:
         try:
             await self._exchange_members(address)
         except UnreachableError as error:
@@ -275,24 +277,24 @@ class Gossip:
         log.info("joined through %s", address)
         return True
 
-    async def _exchange_members(self, address: Address) -> None:
+    async def _exchange_members(self, address: GossipAddress) -> None:
         """Join through one node, and keep `key_mismatches` up to date. Raises UnreachableError."""
         try:
             await self._driver.push_pull(address, join=True)
         except UnreachableError as error:
             if isinstance(error.__cause__, MissingKeyError):
-                self.with_other_key.add(address)
+                self.key_mismatches.add(address)
             else:
-                self.with_other_key.discard(address)
+                self.key_mismatches.discard(address)
             raise
-        self.with_other_key.discard(address)
-        self._driver.do(self._serf.announce_join)
+        self.key_mismatches.discard(address)
+        self._driver.apply(self._serf.announce_join)
 
     # ---- events, queries and keys
 
-    def event(self, name: str, payload: bytes = b"") -> None:
+    def send_event(self, name: str, payload: bytes = b"") -> None:
         """Send a user event to all members. Raises ValueError if it is too large."""
-        self._driver.do(lambda: self._serf.event(name, payload))
+        self._driver.apply(lambda: self._serf.send_event(name, payload))
 
     async def query(
         self,
@@ -304,19 +306,19 @@ class Gossip:
         ack: bool = False,
         relays: int = 0,
         timeout: DurationNs = 0,
-        enough: Callable[[QueryResult], bool] = lambda result: False,
+        is_complete: Callable[[QueryResult], bool] = lambda result: False,
     ) -> QueryResult:
         """Query all members, or those with these names or with tags that match these regular expressions. Wait for
         `timeout` or until `is_complete` returns true. Raises ValueError if the query is too large."""
-        pending = _PendingQuery(QueryResult(), enough, asyncio.get_running_loop().create_future())
+        pending = _PendingQuery(QueryResult(), is_complete, asyncio.get_running_loop().create_future())
 
         def ask() -> None:
-            query_id = self._serf.queries.ask(
+            query_id = self._serf.queries.send(
                 name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout
             )
             self._queries[query_id] = pending
 
-        self._driver.do(ask)
+        self._driver.apply(ask)
         return await pending.done
 
     def keys(self) -> tuple[bytes, ...]:
@@ -325,26 +327,26 @@ class Gossip:
 
     async def list_keys(self) -> KeyReport:
         """List the keys of all members."""
-        return await self._run_key_operation(InternalName.LIST_KEYS, b"")
+        return await self._run_key_operation(InternalQueryName.LIST_KEYS, b"")
 
     async def install_key(self, key: bytes) -> KeyReport:
         """Install a key on all members, so that they can decrypt with it."""
-        return await self._run_key_operation(InternalName.INSTALL_KEY, key)
+        return await self._run_key_operation(InternalQueryName.INSTALL_KEY, key)
 
     async def use_key(self, key: bytes) -> KeyReport:
         """Make an installed key the primary key of all members, which they encrypt with."""
-        return await self._run_key_operation(InternalName.USE_KEY, key)
+        return await self._run_key_operation(InternalQueryName.USE_KEY, key)
 
     async def remove_key(self, key: bytes) -> KeyReport:
         """Remove a key from all members. It must not be the primary key."""
-        return await self._run_key_operation(InternalName.REMOVE_KEY, key)
+        return await self._run_key_operation(InternalQueryName.REMOVE_KEY, key)
 
-    async def _run_key_operation(self, operation: InternalName, key: bytes) -> KeyReport:
+    async def _run_key_operation(self, operation: InternalQueryName, key: bytes) -> KeyReport:
         report = KeyReport(sum(member.status is MemberStatus.ALIVE for member in self.members()))
         result = await self.query(
             operation,
             encode_serf(KeyRequest(key)),
-            enough=lambda result: len(result.answers) >= report.members,
+            is_complete=lambda result: len(result.answers) >= report.members,
         )
         for member, payload in result.answers.items():
             report.answered += 1
@@ -359,7 +361,7 @@ class Gossip:
                 report.keys[encoded_key] = report.keys.get(encoded_key, 0) + 1
             if answer.primary_key:
                 report.primary[answer.primary_key] = report.primary.get(answer.primary_key, 0) + 1
-        expected = {member.name for member in self.members() if member.alive or member.status is MemberStatus.FAILED}
+        expected = {member.name for member in self.members() if member.is_alive or member.status is MemberStatus.FAILED}
         report.unreached = sorted(expected - result.answers.keys())
         return report
 
@@ -380,13 +382,17 @@ class Gossip:
             await self._unsaved.wait()
             self._unsaved.clear()
             members = {
-                member.name: Address(member.addr, member.port)
+                member.name: GossipAddress(member.addr, member.port)
                 for member in self.members()
                 if member.name != self._settings.name and member.status is not MemberStatus.LEFT
             }
-            current = Remembered(members, self._serf.clocks())
+            current = SavedMembers(members, self._serf.clocks())
             async with self._saving:
-                if self._saves_members and current != saved and await self._write(partial(self._files.save, current)):
+                if (
+                    self._saves_members
+                    and current != saved
+                    and await self._write(partial(self._files.save_members, current))
+                ):
                     saved = current
             await asyncio.sleep(_SAVE_INTERVAL_SECONDS)
 
@@ -397,23 +403,25 @@ class Gossip:
             if self._keyring is not None and self._settings.key is not None:
                 await self._write(partial(self._files.save_keyring, self._keyring, self._settings.key))
 
-    async def _catch_up_on_removals(self, keyring: Keyring) -> None:
+    async def _catch_up_on_removals(self, keyring: GossipKeyring) -> None:
         """Ask each newly seen server which keys were removed. A node that missed a removal would otherwise keep
         accepting anybody who has the removed key."""
         known = set[str]()
         while True:
             await self._servers_changed.wait()
             self._servers_changed.clear()
-            servers = {m.name for m in self.members() if m.alive and m.is_server and m.name != self._settings.name}
+            servers = {m.name for m in self.members() if m.is_alive and m.is_server and m.name != self._settings.name}
             unasked, known = servers - known, servers
             for _ in range(_MAX_REMOVED_KEY_QUERIES):
                 if unasked and len(keyring.keys) > 1:
                     unasked -= await self._drop_removed_keys(keyring, unasked)
 
-    async def _drop_removed_keys(self, keyring: Keyring, servers: set[str]) -> set[str]:
+    async def _drop_removed_keys(self, keyring: GossipKeyring, servers: set[str]) -> set[str]:
         """Remove the keys that any server has removed. Wait for the answers of `servers`, and return who answered."""
         result = await self.query(
-            InternalName.REMOVED_KEYS, tags={"server": "^true$"}, enough=lambda result: result.answers.keys() >= servers
+            InternalQueryName.REMOVED_KEYS,
+            tags={"server": "^true$"},
+            is_complete=lambda result: result.answers.keys() >= servers,
         )
         for server, answer in result.answers.items():
             for key in keyring.keys[1:]:
@@ -450,7 +458,7 @@ class Gossip:
                 return
 
     def _has_peers(self) -> bool:
-        return sum(member.alive for member in self.members()) > 1
+        return sum(member.is_alive for member in self.members()) > 1
 
     # ---- effects of the state machine
 
@@ -489,4 +497,4 @@ class Gossip:
             return
         add(pending.result)
         if pending.enough(pending.result):
-            self._driver.do(lambda: self._serf.queries.close(query_id))
+            self._driver.apply(lambda: self._serf.queries.close(query_id))

@@ -11,7 +11,7 @@ import msgspec
 from dkronpy.core.values.units import DurationNs, parse_duration
 
 
-class Profile(msgspec.Struct, frozen=True, kw_only=True):
+class GossipProfile(msgspec.Struct, frozen=True, kw_only=True):
     """Intervals, timeouts and counts. The defaults are for a local network (LAN)."""
 
     probe_interval: DurationNs = parse_duration("1s")
@@ -64,9 +64,9 @@ class Profile(msgspec.Struct, frozen=True, kw_only=True):
     """A query waits query_mult × log10(nodes) × gossip_interval for answers."""
 
 
-LAN: Final = Profile()
+LAN: Final = GossipProfile()
 
-WAN: Final = Profile(
+WAN: Final = GossipProfile(
     probe_interval=parse_duration("5s"),  # a lost packet and a slow path are common
     probe_timeout=parse_duration("3s"),  # round trips of up to a second, with retransmissions on the way
     suspicion_mult=6,  # a longer outage of a path isn't a failed node
@@ -79,7 +79,7 @@ WAN: Final = Profile(
 )
 """The profile for nodes in distant networks, which is slower to suspect a node."""
 
-LOCAL: Final = Profile(
+LOCAL: Final = GossipProfile(
     probe_timeout=parse_duration("200ms"),  # no network is in between
     indirect_checks=1,
     suspicion_mult=3,  # a node that doesn't answer is most likely dead

@@ -11,33 +11,41 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
-from dkronpy.cluster.election.claims import Deposed
-from dkronpy.cluster.leader.board_sync import unadopted_edits
-from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.election.claims import LeadershipLostError
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
+from dkronpy.cluster.leader.state_sync import read_unadopted_edits
 from dkronpy.core.model.job import Edit
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing import clock_correction as correction
-from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, TimeNs, whole_seconds
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.history.contract import HistoryError, Query
-from dkronpy.storage.store.contract import Conflict, Delete, Guard, Operation, Put, StoreError, batches
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
+from dkronpy.storage.store.contract import (
+    Delete,
+    Guard,
+    Operation,
+    Put,
+    StoreConflictError,
+    StoreError,
+    split_into_commits,
+)
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-PARALLEL = 16
-PAGE = 500
-LONG_RECORDS = 20
+MAX_CONCURRENT_JOBS = 16
+EXECUTIONS_PER_PAGE = 500
+MAX_OLDER_RECORDS = 20
 """How many older history records are checked, because a record that merges many fires may reach the corrected time."""
-IDLE = frozenset(state for state in State if not state.ran)
+NOT_RUN_STATES = frozenset(state for state in State if not state.may_have_run)
 FIRST_RETRY_SECONDS = 0.1
 MAX_RETRY_SECONDS = 5.0
 
@@ -45,7 +53,7 @@ MAX_RETRY_SECONDS = 5.0
 class ClockCorrection:
     """The correction by one new leader. `clock_set` means that its clock has just jumped, and must be compared anew."""
 
-    def __init__(self, resources: Resources, epoch: Versioned[Epoch], *, clock_set: bool = False) -> None:
+    def __init__(self, resources: LeaderResources, epoch: Versioned[Epoch], *, clock_set: bool = False) -> None:
         self._resources = resources
         self._epoch_guard = Guard(resources.keys.epoch(), epoch.revision)
         self._clock_set = clock_set
@@ -59,7 +67,7 @@ class ClockCorrection:
             self.fault = "the clock was set: scheduling waits until it is compared with the other servers' clocks"
         fault = await self._resources.compare_clock(self._clock_set)
         if fault is not None:
-            raise Deposed(fault)
+            raise LeadershipLostError(fault)
         while (now := await self._correction_time()) is not None:
             await self._correct(now)
         # The previous leader's clock may be ahead by too little to be corrected. Wait that out.
@@ -68,7 +76,7 @@ class ClockCorrection:
 
     async def _correction_time(self) -> TimeNs | None:
         mirror, jobs = self._resources.mirror, self._resources.catalog.jobs
-        edits = await self._retry(lambda: unadopted_edits(mirror, jobs))
+        edits = await self._retry(lambda: read_unadopted_edits(mirror, jobs))
         written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
         states = (state.value for state in mirror.states.values())
         return correction.correction_time(self._cursor(), states, written, self._resources.now())
@@ -82,10 +90,10 @@ class ClockCorrection:
         time."""
         mirror, cursor = self._resources.mirror, self._cursor()
         skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
-        self.fault = f"the clock was {whole_seconds(skew)} ahead: correcting what was decided too early"
+        self.fault = f"the clock was {format_whole_seconds(skew)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
         names = iter(sorted({*mirror.jobs, *mirror.states}))
-        errors: list[Deposed] = []
+        errors: list[LeadershipLostError] = []
 
         async def work() -> None:
             for name in names:
@@ -94,12 +102,12 @@ class ClockCorrection:
                 try:
                     if self._is_affected(name, cursor, now):
                         await self._correct_job(name, cursor, now)
-                except Deposed as error:  # let the other workers finish their commits
+                except LeadershipLostError as error:  # let the other workers finish their commits
                     errors.append(error)
                 await asyncio.sleep(0)
 
         async with asyncio.TaskGroup() as group:
-            for _ in range(PARALLEL):
+            for _ in range(MAX_CONCURRENT_JOBS):
                 group.create_task(work())
         if errors:
             raise errors[0]
@@ -107,11 +115,11 @@ class ClockCorrection:
         current = mirror.cursor
         if current is not None:
             guard = Guard(self._resources.keys.cursor(), current.revision)
-            new = correction.rewound_cursor(cursor, now)
+            new = correction.rewind_cursor(cursor, now)
             await self._commit([guard], [Put(self._resources.keys.cursor(), encode(new))])
         log.warning(
             "scheduling continues from %s; %d fires that ran too early will not run again",
-            rfc3339(now),
+            format_rfc3339(now),
             self._early_fire_count,
         )
 
@@ -124,25 +132,25 @@ class ClockCorrection:
         if state.early is not None or state != correction.without_future_runs(state, now):
             return True
         try:
-            fire = next_fire(job, compiled(job), correction.rewound(now) - 1)
+            fire = next_fire(job, compile_schedule(job), correction.rewind_time(now) - 1)
         except ScheduleError:
             return False
-        return fire is not None and fire <= cursor.after(name)
+        return fire is not None and fire <= cursor.decided_until(name)
 
     async def _correct_job(self, name: str, cursor: Cursor, now: TimeNs) -> None:
         resources, mirror = self._resources, self._resources.mirror
         job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
         adopted = job is not None and job.since <= now and state is not None and state.adopted == job.since
-        edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.edits(name))
+        edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.list_edits(name))
         if state is not None:
             runs = self._runs(name)
-            records = await self._retry(lambda: self._read_history(name, correction.rewound(now)))
+            records = await self._retry(lambda: self._read_history(name, correction.rewind_time(now)))
             definitions = correction.adopted_definitions(state, job, edits)
             # In a thread, because a job that ran every second for days has many fires.
             corrected = await asyncio.to_thread(
                 correction.correct_job, name, state, definitions, runs, records, cursor, now
             )
-            self._early_fire_count += corrected.early
+            self._early_fire_count += corrected.early_count
             if corrected.state != state:
                 await self._commit([], [Put(resources.keys.state(name), encode(corrected.state))])
             changes: list[Operation] = [
@@ -151,11 +159,11 @@ class ClockCorrection:
                 else Put(resources.keys.run(name, group), encode(run.record))
                 for group, run in corrected.runs.items()
             ]
-            for batch in batches(changes):
+            for batch in split_into_commits(changes):
                 await self._commit([], batch)
             if corrected.records:
                 await self._retry(lambda: resources.history.rewrite(name, corrected.records))
-        for old, edit in correction.corrected_edits(edits, max(now, resources.now())).items():
+        for old, edit in correction.correct_edits(edits, max(now, resources.now())).items():
             await self._move_edit(name, old, edit)
 
     async def _move_edit(self, name: str, old: TimeNs, edit: Edit) -> None:
@@ -189,13 +197,15 @@ class ClockCorrection:
         recent: list[Execution] = []
         cursor: str | None = None
         while True:
-            page = await history.query(Query(job=name, since=since), limit=PAGE, cursor=cursor)
+            page = await history.query(ExecutionQuery(job=name, since=since), limit=EXECUTIONS_PER_PAGE, cursor=cursor)
             recent += page.executions
             cursor = page.cursor
             if cursor is None:
                 break
         # Retention merges records of fires that did not run, even across some that ran and are no longer kept.
-        older = await history.query(Query(job=name, states=IDLE, until=since - 1), limit=LONG_RECORDS)
+        older = await history.query(
+            ExecutionQuery(job=name, states=NOT_RUN_STATES, until=since - 1), limit=MAX_OLDER_RECORDS
+        )
         return recent + [execution for execution in older.executions if execution.last >= since]
 
     async def _correct_others(self, now: TimeNs) -> None:
@@ -215,13 +225,13 @@ class ClockCorrection:
         async def work() -> bool:
             try:
                 revision = await resources.store.commit([self._epoch_guard, *guards], list(operations))
-            except Conflict as conflict:
+            except StoreConflictError as conflict:
                 if conflict.key == self._epoch_guard.key:
-                    raise Deposed("another server has claimed the lead") from None
+                    raise LeadershipLostError("another server has claimed the lead") from None
                 entry = await resources.store.get(conflict.key)
-                await resources.mirror.reached(0 if entry is None else entry.revision)
+                await resources.mirror.wait_for_revision(0 if entry is None else entry.revision)
                 return False
-            await resources.mirror.reached(revision)
+            await resources.mirror.wait_for_revision(revision)
             return True
 
         return await self._retry(work)

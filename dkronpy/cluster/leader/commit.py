@@ -8,22 +8,22 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.store.contract import (
-    Conflict,
+    CommitTooLargeError,
     Delete,
     Guard,
     Operation,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
     Store,
-    StoreFull,
-    TooLarge,
-    Unavailable,
+    StoreConflictError,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from dkronpy.util.backoff import Backoff
 
@@ -47,7 +47,7 @@ class Committer:
         self._epoch = epoch
         self._cursor_revision = 0 if cursor is None else cursor.revision
         self._observe_duration = observe_duration
-        self.failing: str | None = None
+        self.error: str | None = None
         """Why the store can't be written at the moment."""
 
     @property
@@ -63,7 +63,7 @@ class Committer:
     async def commit(self, step: Step) -> None:
         """Write the step, waiting while the store is unavailable or full. Raises LeadershipLostError, also if the step
         no longer fits because `max_changes` has dropped."""
-        operations = operations_of(step, self._keys)
+        operations = step_to_operations(step, self._keys)
         guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self._cursor_revision)]
         backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         planned_for = self.max_changes
@@ -73,17 +73,17 @@ class Committer:
             try:
                 self._cursor_revision = await self._store.commit(guards, operations)
                 break
-            except Conflict:
+            except StoreConflictError:
                 if await self._was_written(step):
                     break
-            except TooLarge as error:
+            except CommitTooLargeError as error:
                 if self.max_changes < planned_for:
-                    raise Deposed(f"the store takes only smaller steps now: {error}") from error
+                    raise LeadershipLostError(f"the store takes only smaller steps now: {error}") from error
                 raise
-            except (Unavailable, StoreFull, OutcomeUnknown) as error:
-                self.failing = str(error)
+            except (StoreUnavailableError, StoreFullError, OutcomeUnknownError) as error:
+                self.error = str(error)
                 await asyncio.sleep(backoff.next_delay())
-        self.failing = None
+        self.error = None
         self._observe_duration(clock() - start)
 
     async def _was_written(self, step: Step) -> bool:
@@ -93,17 +93,17 @@ class Committer:
         try:
             epoch = await self._store.get(self._keys.epoch())
             cursor = await self._store.get(self._keys.cursor())
-        except Unavailable:
+        except StoreUnavailableError:
             return False
         if epoch is None or self._keys.epoch.decode(epoch.value) != self._epoch.value:
-            raise Deposed(f"epoch {self._epoch.value.epoch} has ended")
+            raise LeadershipLostError(f"epoch {self._epoch.value.epoch} has ended")
         if cursor is None or self._keys.cursor.decode(cursor.value).commit != step.cursor.commit:
-            raise Deposed("another server has moved the cursor")
+            raise LeadershipLostError("another server has moved the cursor")
         self._cursor_revision = cursor.revision
         return True
 
 
-def operations_of(step: Step, keys: Keys) -> list[Operation]:
+def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
     """Return a step as operations on the store."""
     operations: list[Operation] = []
 
@@ -116,7 +116,7 @@ def operations_of(step: Step, keys: Keys) -> list[Operation]:
         change(keys.state(name), state)
     for (name, group), trigger in step.triggers.items():
         change(keys.trigger(name, group), trigger)
-    operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.done)
+    operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.handled_requests)
     for (kind, id), other in step.records.items():
         change(keys.kinds[kind].key(id), other)
     if step.cursor is not None:

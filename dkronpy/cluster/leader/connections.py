@@ -10,19 +10,19 @@ from typing import Final
 from aiohttp import ClientError
 from msgspec.structs import replace
 
-from dkronpy.cluster.election.claims import Outdated
-from dkronpy.cluster.leader.resources import Resources
-from dkronpy.cluster.leader.sessions import NodeClocks, Session, Sessions
-from dkronpy.cluster.node.leader_session import HEARTBEAT, PATH
-from dkronpy.cluster.node.node import Node, StaleEpoch
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse
+from dkronpy.cluster.election.claims import OutdatedEpochError
+from dkronpy.cluster.leader.resources import LeaderResources
+from dkronpy.cluster.leader.sessions import NodeClocks, NodeSession, NodeSessions
+from dkronpy.cluster.node.leader_session import HEARTBEAT_SECONDS, PATH
+from dkronpy.cluster.node.node import Node, StaleEpochError
+from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, run_channel
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import Attach, Stale, ToLeader, ToNode
+from dkronpy.core.model.nodes.messages import Attach, AttachRejected, ToLeader, ToNode
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.options.options import Description
-from dkronpy.core.planner.placement.targeting import EXPECTED
+from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.backoff import Backoff
 
@@ -30,17 +30,17 @@ log = logging.getLogger(__name__)
 
 # ---- Keeps the store's descriptions of executors in line with the packages on the nodes.
 
-INTERVAL: Final = 1.0
-LOOKS: Final = 60
+EXECUTOR_SYNC_INTERVAL_SECONDS: Final = 1.0
+SYNCS_PER_CLEANUP: Final = 60
 """Unused descriptions are only deleted after this many syncs, by when a new leader has connected to all nodes."""
 
-Offers = Mapping[str, Sequence[Description]]
+ExecutorsByNode = Mapping[str, Sequence[PluginDescription]]
 
 
-class ExecutorKeeper:
+class ExecutorSync:
     """Copies the executor descriptions of the connected nodes to the store, so that all servers can validate jobs."""
 
-    def __init__(self, resources: Resources, executors_by_node: Offers) -> None:
+    def __init__(self, resources: LeaderResources, executors_by_node: ExecutorsByNode) -> None:
         self._executors_by_node = executors_by_node
         self._mirror = resources.mirror
         self._members = resources.members
@@ -49,24 +49,26 @@ class ExecutorKeeper:
     async def run(self) -> None:
         """Work until cancelled."""
         while True:
-            for _ in range(LOOKS):
-                await asyncio.sleep(INTERVAL)
+            for _ in range(SYNCS_PER_CLEANUP):
+                await asyncio.sleep(EXECUTOR_SYNC_INTERVAL_SECONDS)
                 await self._write(
                     {
                         description.name: description
-                        for description in news(self._stored, self._executors_by_node, self._members())
+                        for description in find_new_descriptions(self._stored, self._executors_by_node, self._members())
                     }
                 )
             used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
             await self._write(
-                dict.fromkeys(self._stored.keys() - used - offered(self._executors_by_node, self._members()))
+                dict.fromkeys(
+                    self._stored.keys() - used - find_available_executors(self._executors_by_node, self._members())
+                )
             )
 
     @property
-    def _stored(self) -> dict[str, Description]:
+    def _stored(self) -> dict[str, PluginDescription]:
         return {name: description.value for name, description in self._mirror.executors.items()}
 
-    async def _write(self, changes: Mapping[str, Description | None]) -> None:
+    async def _write(self, changes: Mapping[str, PluginDescription | None]) -> None:
         for name, description in changes.items():
             try:
                 await self._executors.put(name, description)
@@ -74,14 +76,14 @@ class ExecutorKeeper:
                 log.warning("the servers don't know of a change of the executor %s yet: %s", name, error)
 
 
-def news(
-    stored: Mapping[str, Description], executors_by_node: Offers, members: Sequence[Member]
-) -> Iterator[Description]:
+def find_new_descriptions(
+    stored: Mapping[str, PluginDescription], executors_by_node: ExecutorsByNode, members: Sequence[Member]
+) -> Iterator[PluginDescription]:
     """Yield the descriptions that the store lacks.
 
     If nodes have different versions of a package, the store keeps the description that it has. So a new option can be
     used once all nodes know it."""
-    by_name: dict[str, list[Description]] = {}
+    by_name: dict[str, list[PluginDescription]] = {}
     for node in sorted(executors_by_node):
         for description in executors_by_node[node]:
             by_name.setdefault(description.name, []).append(description)
@@ -92,31 +94,31 @@ def news(
             yield versions[0]
 
 
-def _is_description_pending(name: str, executors_by_node: Offers, members: Sequence[Member]) -> bool:
+def _is_description_pending(name: str, executors_by_node: ExecutorsByNode, members: Sequence[Member]) -> bool:
     """Whether a node that has the executor still has to describe it."""
-    return any(member.alive and member.name not in executors_by_node and member.can_run(name) for member in members)
+    return any(member.is_alive and member.name not in executors_by_node and member.can_run(name) for member in members)
 
 
-def offered(executors_by_node: Offers, members: Sequence[Member]) -> set[str]:
+def find_available_executors(executors_by_node: ExecutorsByNode, members: Sequence[Member]) -> set[str]:
     """Return the names of the executors that any node has, including nodes that are temporarily down."""
     connected = {description.name for of_node in executors_by_node.values() for description in of_node}
-    return connected.union(*(member.executors for member in members if member.status in EXPECTED))
+    return connected.union(*(member.executors for member in members if member.status in EXPECTED_STATUSES))
 
 
 # ---- Opens a session with a node, and another whenever it ends.
 
-RETRY_FIRST = 0.1
-RETRY_MAX = 1.0
-LONGEST = 32 << 20
+FIRST_RETRY_SECONDS = 0.1
+MAX_RETRY_SECONDS = 1.0
+MAX_NODE_FRAME_BYTES = 32 << 20
 """A node lists all of its executions in a single message, which in release 0.1 also includes their results."""
-CONNECT_TIMEOUT = 3.0
+CONNECT_TIMEOUT_SECONDS = 3.0
 """Without this limit, TCP would retry less and less often, and notice late that a node is back."""
 
 
 class RemoteSession:
     """A session with a node over the network."""
 
-    def __init__(self, channel: Channel[ToLeader | Stale], attach: Attach) -> None:
+    def __init__(self, channel: RpcChannel[ToLeader | AttachRejected], attach: Attach) -> None:
         self.node = channel.peer
         self.encrypted = channel.encrypted
         self._channel = channel
@@ -133,7 +135,7 @@ class LocalSession:
     """A session with the node in this process. Messages go through the event loop, so that neither end ever runs inside
     the other."""
 
-    def __init__(self, node: Node, attach: Attach, receive: Callable[[Session, ToLeader], None]) -> None:
+    def __init__(self, node: Node, attach: Attach, receive: Callable[[NodeSession, ToLeader], None]) -> None:
         """Begin a session. Raises what `Node.attach` raises."""
         self.node = node.name
         self.encrypted = True
@@ -172,7 +174,7 @@ class _ConnectAttempts:
         self.succeeded()
 
     def succeeded(self) -> None:
-        self._backoff = Backoff(RETRY_FIRST, RETRY_MAX)
+        self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         self._logged = ""
 
     def failed(self, reason: str) -> None:
@@ -190,59 +192,69 @@ class _ForeignStoreError(Exception):
 
 
 async def keep_session(
-    sessions: Sessions,
+    sessions: NodeSessions,
     clocks: NodeClocks,
     dialer: Dialer,
     member: Member,
     name: str,
-    keys: Keys,
+    keys: KeyProvider,
     store: StoreId | None = None,
 ) -> None:
     """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
     OutdatedEpochError if the node has seen a higher epoch."""
     attempts, refusal = _ConnectAttempts(member.name, sessions.epoch), ""
-    endpoint = RpcEndpoint(PATH, ToNode, ToLeader | Stale, max_frame_bytes=LONGEST, heartbeat_seconds=HEARTBEAT)
+    endpoint = RpcEndpoint(
+        PATH,
+        ToNode,
+        ToLeader | AttachRejected,
+        max_frame_bytes=MAX_NODE_FRAME_BYTES,
+        heartbeat_seconds=HEARTBEAT_SECONDS,
+    )
     while True:
         try:
             address = member.tags["rpc_addr"]
-            async with endpoint.connect(dialer, name, keys, address, member.name, CONNECT_TIMEOUT) as channel:
+            async with endpoint.connect(dialer, name, keys, address, member.name, CONNECT_TIMEOUT_SECONDS) as channel:
                 attempts.succeeded()
                 await _run_session(sessions, clocks, channel, store)
         except _ForeignStoreError as error:
             if str(error) != refusal:
                 log.warning("a node takes no orders from this leader: %s", error, extra={"peer": member.name})
             refusal = str(error)
-            await asyncio.sleep(RETRY_MAX)
+            await asyncio.sleep(MAX_RETRY_SECONDS)
         except (ChannelError, ClientError, OSError) as error:
             attempts.failed(str(error) or "it doesn't answer in time")
         await attempts.wait()
 
 
 async def _run_session(
-    sessions: Sessions, clocks: NodeClocks, channel: Channel[ToLeader | Stale], store: StoreId | None
+    sessions: NodeSessions, clocks: NodeClocks, channel: RpcChannel[ToLeader | AttachRejected], store: StoreId | None
 ) -> None:
-    clocks.measured(channel.peer, channel.offset)
+    clocks.record_offset(channel.peer, channel.offset)
     session = sessions.attach(channel.peer, lambda attach: RemoteSession(channel, replace(attach, store=store)))
 
-    def handle(message: ToLeader | Stale) -> None:
-        if isinstance(message, Stale):
-            raise _ForeignStoreError(message.refusal) if message.refusal else Outdated(channel.peer, message.epoch)
-        sessions.receive(session, clocks.corrected(channel.peer, message))
+    def handle(message: ToLeader | AttachRejected) -> None:
+        if isinstance(message, AttachRejected):
+            raise (
+                _ForeignStoreError(message.refusal)
+                if message.refusal
+                else OutdatedEpochError(channel.peer, message.epoch)
+            )
+        sessions.receive(session, clocks.correct_times(channel.peer, message))
 
     try:
-        await converse(channel, handle)
+        await run_channel(channel, handle)
     finally:
         sessions.detach(session)
 
 
-async def keep_local_session(sessions: Sessions, node: Node) -> None:
+async def keep_local_session(sessions: NodeSessions, node: Node) -> None:
     """Stay in session with the node in this process until cancelled. Raises OutdatedEpochError like `keep_session`."""
     attempts = _ConnectAttempts(node.name, sessions.epoch)
     while True:
         try:
             session = sessions.attach(node.name, lambda attach: LocalSession(node, attach, sessions.receive))
-        except StaleEpoch as error:
-            raise Outdated(node.name, error.seen) from error
+        except StaleEpochError as error:
+            raise OutdatedEpochError(node.name, error.seen) from error
         except OSError as error:
             attempts.failed(str(error))
         else:

@@ -9,16 +9,16 @@ from collections.abc import Iterable
 from typing import Final
 
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.model.runs.explanation import VERBS
+from dkronpy.core.model.runs.explanation import FAILURE_VERBS
 from dkronpy.core.values.units import MILLISECOND, format_duration
 
 log = logging.getLogger(__name__)
 
-PERIOD: Final = 60.0
-LINES = 30
-LINES_OF_JOB = 3
-NAMED: Final = 5
-LONGEST: Final = 200
+SUMMARY_INTERVAL_SECONDS: Final = 60.0
+MAX_LINES_PER_INTERVAL = 30
+MAX_LINES_PER_JOB = 3
+MAX_JOBS_IN_SUMMARY: Final = 5
+MAX_ERROR_CHARS: Final = 200
 
 _MISCONFIGURATION_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS})
 """A scheduled run that is skipped for one of these reasons is logged like a failure."""
@@ -38,9 +38,9 @@ class FailureLog:
             if (message := _describe_failure(execution)) is None:
                 continue
             if self._timer is None:
-                self._timer = asyncio.get_running_loop().call_later(PERIOD, self.close)
+                self._timer = asyncio.get_running_loop().call_later(SUMMARY_INTERVAL_SECONDS, self.close)
             job = execution.job
-            if self._logged.total() >= LINES or self._logged[job] >= LINES_OF_JOB:
+            if self._logged.total() >= MAX_LINES_PER_INTERVAL or self._logged[job] >= MAX_LINES_PER_JOB:
                 self._unlogged[job] += execution.count
             else:
                 self._logged[job] += 1
@@ -52,8 +52,12 @@ class FailureLog:
             self._timer.cancel()
             self._timer = None
         if self._unlogged:
-            top_jobs = ", ".join(f"{job} ({count})" for job, count in self._unlogged.most_common(NAMED))
-            others = f" and {len(self._unlogged) - NAMED} other jobs" if len(self._unlogged) > NAMED else ""
+            top_jobs = ", ".join(f"{job} ({count})" for job, count in self._unlogged.most_common(MAX_JOBS_IN_SUMMARY))
+            others = (
+                f" and {len(self._unlogged) - MAX_JOBS_IN_SUMMARY} other jobs"
+                if len(self._unlogged) > MAX_JOBS_IN_SUMMARY
+                else ""
+            )
             log.warning("%d more runs failed, were lost or missed: %s%s", self._unlogged.total(), top_jobs, others)
         self._logged.clear()
         self._unlogged.clear()
@@ -61,13 +65,13 @@ class FailureLog:
 
 def _describe_failure(execution: Execution) -> str | None:
     """Return what went wrong, if anything did."""
-    state, error = execution.state, execution.error[:LONGEST]
+    state, error = execution.state, execution.error[:MAX_ERROR_CHARS]
     if state is State.MISSED or (state is State.SKIPPED and execution.reason in _MISCONFIGURATION_REASONS):
         fires = "a fire was" if execution.count == 1 else f"{execution.count} fires were"
         return f"{fires} {state.value}: {error or execution.reason.replace('_', ' ')}"
-    if state not in VERBS:
+    if state not in FAILURE_VERBS:
         return None
-    message = f"an execution {VERBS[state]} on {execution.node}"
+    message = f"an execution {FAILURE_VERBS[state]} on {execution.node}"
     if execution.started is not None and execution.finished is not None and state is not State.LOST:
         duration = max(execution.finished - execution.started, 0)
         message += f" after {format_duration(duration - duration % MILLISECOND)}"

@@ -10,33 +10,39 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, Inventory, Key
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.planner.results import MAX_ERROR, finished, never_started
+from dkronpy.core.planner.results import MAX_ERROR_CHARS, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, HistoryRejected, Query
+from dkronpy.storage.history.contract import (
+    ExecutionQuery,
+    History,
+    HistoryError,
+    HistoryFullError,
+    HistoryRejectedError,
+)
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
-BATCH = 200
-BATCH_BYTES = 2_000_000
-RETRY_FIRST = 0.05
-RETRY_MAX = 5.0
-PATIENCE = 120.0
+MAX_BATCH_ITEMS = 200
+MAX_BATCH_BYTES = 2_000_000
+FIRST_RETRY_SECONDS = 0.05
+MAX_RETRY_SECONDS = 5.0
+FAULT_AFTER_SECONDS = 120.0
 """A shorter outage of the history is not a fault, because it only delays results, not scheduling."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredBatch:
     """What a write has added to the history."""
 
     executions: Sequence[Execution]
-    reported: Sequence[Key]
+    reported: Sequence[ExecutionKey]
     """The executions whose result came from their node, and can be acknowledged. An execution that the leader has
     declared lost is not listed, because its node may still report the real result."""
-    output: Sequence[tuple[Key, int]]
+    output: Sequence[tuple[ExecutionKey, int]]
     """The output of executions, up to an offset in bytes."""
 
 
@@ -47,15 +53,15 @@ class HistoryWriter:
 
     _history: History
     _feed: OutputFeed
-    _on_stored: Callable[[Stored], None]
+    _on_stored: Callable[[StoredBatch], None]
     _before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]]
 
     def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
         """Results and output, and whether the node reported the result."""
-        self._batch_limit = BATCH
+        self._batch_limit = MAX_BATCH_ITEMS
         """The current batch size. It is halved after a failure, in case the batch was too large for the history."""
-        self._late_reports: deque[Ended] = deque()
+        self._late_reports: deque[ExecutionEnded] = deque()
         self._inventories: deque[tuple[str, Inventory, int]] = deque()
         self._wake = asyncio.Event()
         self._failure: HistoryError | None = None
@@ -63,27 +69,27 @@ class HistoryWriter:
         self._failing_since = 0.0
 
     @property
-    def away(self) -> float:
+    def unavailable_seconds(self) -> float:
         """How long writes to the history have been failing, or 0 if they succeed."""
         return 0.0 if self._failure is None else asyncio.get_running_loop().time() - self._failing_since
 
     @property
     def fault(self) -> str | None:
         """Why the history can't be written, if it is full or has been unavailable for `FAULT_AFTER_SECONDS`."""
-        needs_attention = isinstance(self._failure, HistoryFull) or self.away >= PATIENCE
+        needs_attention = isinstance(self._failure, HistoryFullError) or self.unavailable_seconds >= FAULT_AFTER_SECONDS
         return str(self._failure) if needs_attention else None
 
-    def add_result(self, execution: Execution, report: Ended | None) -> None:
+    def add_result(self, execution: Execution, report: ExecutionEnded | None) -> None:
         """Write a result, and the end of the output if the report has it."""
         self._queue.append((execution, _tail(report), report is not None))
         self._wake.set()
 
-    def add_output(self, key: Key, offset: int, data: bytes) -> None:
+    def add_output(self, key: ExecutionKey, offset: int, data: bytes) -> None:
         """Write part of an execution's output."""
         self._queue.append((None, OutputChunk(*key, offset, data), False))
         self._wake.set()
 
-    def add_late_report(self, report: Ended) -> None:
+    def add_late_report(self, report: ExecutionEnded) -> None:
         """Write a result that came after the execution had left the store. Its node waits for the acknowledgement."""
         self._late_reports.append(report)
         self._wake.set()
@@ -96,7 +102,7 @@ class HistoryWriter:
 
     async def run(self) -> None:
         """Write what is added, until cancelled."""
-        backoff = Backoff(RETRY_FIRST, RETRY_MAX)
+        backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -127,7 +133,7 @@ class HistoryWriter:
 
     async def _write_batch(self) -> None:
         executions: list[Execution] = []
-        reported: list[Key] = []
+        reported: list[ExecutionKey] = []
         chunks: list[OutputChunk] = []
         size = taken = 0
         for execution, chunk, from_node in self._queue:
@@ -139,13 +145,13 @@ class HistoryWriter:
             if chunk is not None:
                 chunks.append(chunk)
                 size += len(chunk.data)
-            if taken == self._batch_limit or size > BATCH_BYTES:
+            if taken == self._batch_limit or size > MAX_BATCH_BYTES:
                 break
         await self._before_output(chunks)
         await self._write(executions, chunks)
-        self._batch_limit = min(self._batch_limit + 1, BATCH)
+        self._batch_limit = min(self._batch_limit + 1, MAX_BATCH_ITEMS)
         for execution in executions:
-            if execution.makes_up_for and execution.state.final:
+            if execution.makes_up_for and execution.state.is_final:
                 # This run has made up for a missed one, whose record (attempt 0, no node) is now deleted.
                 missed = execution.job, execution.makes_up_for, 0, ""
                 await self._history.rewrite(execution.job, {missed: None})
@@ -153,18 +159,18 @@ class HistoryWriter:
         for _ in range(taken):
             self._queue.popleft()
         output = [((c.job, c.group, c.attempt, c.node), c.offset + len(c.data)) for c in chunks]
-        self._on_stored(Stored(executions, reported, output))
+        self._on_stored(StoredBatch(executions, reported, output))
         for key, _ in output:
-            self._feed.grew(key)
+            self._feed.notify(key)
         for execution in executions:
-            self._feed.grew(execution.key)
+            self._feed.notify(execution.key)
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         """Write executions and output. Anything that the history rejects is left out, so that it can't block the
         queue."""
         try:
             await self._history.write(executions, chunks)
-        except HistoryRejected as error:
+        except HistoryRejectedError as error:
             if len(executions) + len(chunks) > 1:
                 for chunk in chunks:
                     await self._write((), [chunk])
@@ -176,36 +182,38 @@ class HistoryWriter:
             if executions:
                 await self._history.write([_without_long_fields(executions[0])], ())
 
-    async def _write_late_report(self, report: Ended) -> None:
+    async def _write_late_report(self, report: ExecutionEnded) -> None:
         execution = await self._history.get(*report.key)
-        if execution is not None and (execution.state is State.LOST or execution == execution.outline):
-            execution = finished(execution, report)
+        if execution is not None and (execution.state is State.LOST or execution == execution.without_details):
+            execution = with_result(execution, report)
             await self._write([execution], [])
         tail = _tail(report)
         if execution is not None and tail is not None:
             await self._write([], [tail])
         # Without a record, the job has been deleted, and its output isn't needed.
         output = report.size if execution is None or tail is not None else 0
-        self._on_stored(Stored((), [report.key], [(report.key, output)]))
-        self._feed.grew(report.key)
+        self._on_stored(StoredBatch((), [report.key], [(report.key, output)]))
+        self._feed.notify(report.key)
 
     async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()
-        query, cursor = Query(node=node, states=frozenset({State.LOST})), None
+        query, cursor = ExecutionQuery(node=node, states=frozenset({State.LOST})), None
         while True:
-            page = await self._history.query(query, limit=BATCH, cursor=cursor)
-            if missed := never_started(page.executions, inventory, at):
+            page = await self._history.query(query, limit=MAX_BATCH_ITEMS, cursor=cursor)
+            if missed := find_never_started(page.executions, inventory, at):
                 await self._write(missed, ())
             if (cursor := page.cursor) is None:
                 return
 
 
-def _tail(report: Ended | None) -> OutputChunk | None:
+def _tail(report: ExecutionEnded | None) -> OutputChunk | None:
     if report is None or not report.tail:
         return None
     return OutputChunk(*report.key, report.tail_start, report.tail)
 
 
 def _without_long_fields(execution: Execution) -> Execution:
-    error = "; ".join(filter(None, (execution.error[:MAX_ERROR], "the history has no room for its variables and data")))
+    error = "; ".join(
+        filter(None, (execution.error[:MAX_ERROR_CHARS], "the history has no room for its variables and data"))
+    )
     return msgspec.structs.replace(execution, error=error, env={}, origin=None, return_data="", replaced=())

@@ -12,50 +12,50 @@ from contextlib import suppress
 
 import msgspec
 
-from dkronpy.cluster.election.claims import Deposed
-from dkronpy.cluster.election.clocks import Jumps, apart
-from dkronpy.cluster.leader.board_sync import GAP, apply_change
+from dkronpy.cluster.election.claims import LeadershipLostError
+from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.commit import Committer
-from dkronpy.cluster.leader.connections import ExecutorKeeper
-from dkronpy.cluster.leader.figures import FigureKeeper
-from dkronpy.cluster.leader.history_writer import HistoryWriter, Stored
-from dkronpy.cluster.leader.maintenance import Deletion
-from dkronpy.cluster.leader.resources import Resources, Term
-from dkronpy.cluster.leader.sessions import Session, Sessions
+from dkronpy.cluster.leader.connections import ExecutorSync
+from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
+from dkronpy.cluster.leader.maintenance import DeletionQueue
+from dkronpy.cluster.leader.resources import LeaderResources, TermContext
+from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
+from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
+from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics import LeaderView
-from dkronpy.core.model.nodes.order import Started
+from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import OutputChunk
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.counters import Folded
+from dkronpy.core.planner.counters import DigestPosition
 from dkronpy.core.planner.missing_nodes import awaits_its_node
 from dkronpy.core.planner.plan import plan
-from dkronpy.core.planner.results import OUT_OF_CONTACT
-from dkronpy.core.planner.step import Dispatch, Step
+from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.runner.spool import CAP
-from dkronpy.storage.catalog.mirror import Change, Versioned
+from dkronpy.runner.spool import SEGMENT_BYTES
+from dkronpy.storage.catalog.mirror import RecordChange, Versioned
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
-LONGEST_SLEEP = 0.5
+MAX_SLEEP_SECONDS = 0.5
 """The leader wakes this often even if the next fire is far off, because the clock may have been set."""
-GATHERING = 0.05
+EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two steps that start nothing, while edits keep arriving."""
-STARTS_FIRST = 0.25
+MAX_START_PRIORITY_SECONDS = 0.25
 """How long results may wait while dispatched executions start. Starts need the CPU, and users notice late starts
 first."""
-FIRST_SESSIONS = 0.2
+MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
-CHECK = 1.0
-BEHIND = 10.0
+CHECK_INTERVAL_SECONDS = 1.0
+MAX_MIRROR_LAG_SECONDS = 10.0
 """A mirror that lags behind the leader's own commits also hides users' edits and triggers."""
-OVERDUE = 1.0
+MAX_OVERDUE_SECONDS = 1.0
 """It is a fault if fires are due and none has been decided for this long. /health only reports it if it persists."""
-STALLED = 5 * SECOND
+STALL_THRESHOLD_NS = 5 * SECOND
 """If the leader has stood still for this long, another scheduler may have taken over."""
 
 
@@ -63,36 +63,42 @@ class Leader:
     """Schedules jobs until `stop`, or until the scheduler state has to be reloaded: when the clock jumps, the default
     time zone changes, or fires are suspended or resumed."""
 
-    def __init__(self, resources: Resources, epoch: Versioned[Epoch], board: Board, jump_detector: Jumps) -> None:
+    def __init__(
+        self,
+        resources: LeaderResources,
+        epoch: Versioned[Epoch],
+        scheduler: SchedulerState,
+        jump_detector: ClockJumpDetector,
+    ) -> None:
         """Nothing may be awaited between loading the scheduler state and this call, or changes are missed.
         `jump_detector` must be older than the load, so that it notices a clock jump during the load."""
         mirror, history = resources.mirror, resources.history
         self._resources = resources
-        self._board = board
+        self._scheduler = scheduler
         self._wake = asyncio.Event()
         self._committer = Committer(
             resources.store, resources.keys, epoch, mirror.cursor, resources.metrics.commit_seconds.observe
         )
         self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._before_output)
-        self.sessions = Sessions(
+        self.sessions = NodeSessions(
             epoch.value,
-            board.inbox,
+            scheduler.inbox,
             self._history,
             now=resources.now,
             holds_lease=resources.holds_lease,
             wake=self._wake.set,
             started=self._on_started,
-            secret=resources.catalog.secrets.opened,
+            secret=resources.catalog.secrets.read_value,
         )
-        board.spools = self.sessions.spools
-        self._statistics = FigureKeeper(
-            history, resources.metrics.text.quantiles, board.jobs, board.states, self._on_folded
+        scheduler.spools = self.sessions.spools
+        self._statistics = StatisticsWriter(
+            history, resources.metrics.job_renderer.quantiles, scheduler.jobs, scheduler.states, self._on_folded
         )
-        self._deletions = Deletion(resources, board.inbox, self._statistics, self._wake.set)
-        term = Term(resources, epoch.value, board, self.sessions.questions, self._wake.set)
+        self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)
+        term = TermContext(resources, epoch.value, scheduler, self.sessions.node_requests, self._wake.set)
         self._tasks = [make(term) for make in resources.tasks]
-        self._executors = ExecutorKeeper(resources, self.sessions.offers)
-        self._gaps = mirror.gaps
+        self._executors = ExecutorSync(resources, self.sessions.executors_by_node)
+        self._gaps = mirror.reload_count
         self._unsubscribe = mirror.subscribe(self._apply_changes)
         self._jump_detector = jump_detector
         self._last_decision_at = asyncio.get_running_loop().time()
@@ -102,20 +108,20 @@ class Leader:
 
     @property
     def epoch(self) -> int:
-        return self._board.epoch
+        return self._scheduler.epoch
 
     @property
     def faults(self) -> list[str]:
         """What keeps this leader from working, as messages for users."""
         faults: list[str] = []
-        if self._committer.failing is not None:
-            faults.append(f"can't write to the store: {self._committer.failing}")
+        if self._committer.error is not None:
+            faults.append(f"can't write to the store: {self._committer.error}")
         if self._history.fault is not None:
             faults.append(f"can't write to the history: {self._history.fault}")
-        if (head := self._board.timeline.head()) is not None:
+        if (head := self._scheduler.timeline.peek()) is not None:
             overdue = (self._resources.now() - head[0]) / 1e9
             late = min(overdue, asyncio.get_running_loop().time() - self._last_decision_at)
-            if late > OVERDUE:
+            if late > MAX_OVERDUE_SECONDS:
                 faults.append(f"fires are due, but none has been decided for {late:.0f} s")
         return faults
 
@@ -126,15 +132,15 @@ class Leader:
 
     async def run(self) -> None:
         """Lead until `stop` or until the state has to be reloaded. Raises LeadershipLostError in an exception group."""
-        board, resources = self._board, self._resources
+        scheduler, resources = self._scheduler, self._resources
         # Resume the work that the previous leader has left unfinished.
         for name in resources.mirror.clears:
             self._deletions.clear_history(name)
-        for execution in board.unarchived:
+        for execution in scheduler.unarchived:
             self._history.add_result(execution, None)
-        for name in board.spent():
+        for name in scheduler.finished_ephemeral_jobs():
             self._deletions.delete_job(name)
-        role = f", {reason}" if (reason := resources.holder.reason) else ""
+        role = f", {reason}" if (reason := resources.suspension.reason) else ""
         log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self.epoch})
         try:
             async with asyncio.TaskGroup() as group:
@@ -145,131 +151,136 @@ class Leader:
                     *(task.run for task in self._tasks),
                     self._executors.run,
                 )
-                tasks = [needed(group, work(), work.__qualname__) for work in background_work]
+                tasks = [start_critical_task(group, work(), work.__qualname__) for work in background_work]
                 checks = (self._check_nodes, self._check_mirror)
-                tasks += [needed(group, run_periodically(check, CHECK), check.__qualname__) for check in checks]
-                resources.metrics.lead = LeaderView(board, self._statistics, resources.now, lambda: self._history.away)
+                tasks += [
+                    start_critical_task(group, run_periodically(check, CHECK_INTERVAL_SECONDS), check.__qualname__)
+                    for check in checks
+                ]
+                resources.metrics.leader_view = LeaderView(
+                    scheduler, self._statistics, resources.now, lambda: self._history.unavailable_seconds
+                )
                 await self._await_sessions()
                 await self._lead()
                 for task in tasks:
                     task.cancel()
         finally:
-            resources.metrics.lead = None
+            resources.metrics.leader_view = None
             self._unsubscribe()
             self.sessions.close()
 
     # ---- steps
 
     async def _lead(self) -> None:
-        board, resources = self._board, self._resources
+        scheduler, resources = self._scheduler, self._resources
         previous_time = resources.now()
         while not self._stopping:
             self._wake.clear()
             now = resources.now()
-            if now - previous_time > STALLED:
-                await resources.holder.check()
+            if now - previous_time > STALL_THRESHOLD_NS:
+                await resources.suspension.check()
                 now = resources.now()
             previous_time = now
             clock_set = self._clock_was_set(now)
-            if clock_set or resources.holder.must_switch(board) or board.zone is not default_zone():
+            if clock_set or resources.suspension.is_transition_due(scheduler) or scheduler.zone is not default_zone():
                 # The next leader starts from the mirror, in the same epoch.
-                await mirror_reaches(resources, self._committer.revision)
+                await wait_for_mirror(resources, self._committer.revision)
                 self.clock_set = clock_set
                 return
             if (wait := self._delay_for_pending_starts(now)) > 0:
                 await self._sleep(wait)
                 continue
-            board.members = resources.members()
-            board.suspected = resources.suspected()
-            board.drained = resources.mirror.drains.keys()
+            scheduler.members = resources.members()
+            scheduler.suspected = resources.suspected()
+            scheduler.drained = resources.mirror.drains.keys()
             # Sessions may change during the commit. A dispatch must only go to the session that it was planned for.
             sessions = self.sessions.current()
-            for node, inventory in board.inbox.inventories:
+            for node, inventory in scheduler.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)
-            step = plan(board, now, self._committer.max_changes)
+            step = plan(scheduler, now, self._committer.max_changes)
             if step is None:
-                wake_at = board.wake_at(now)
-                wait = LONGEST_SLEEP if wake_at is None else max(wake_at - resources.now(), 0) / 1e9
-                await self._sleep(min(wait, LONGEST_SLEEP))
+                wake_at = scheduler.wake_at(now)
+                wait = MAX_SLEEP_SECONDS if wake_at is None else max(wake_at - resources.now(), 0) / 1e9
+                await self._sleep(min(wait, MAX_SLEEP_SECONDS))
                 continue
             await self._committer.commit(step)
             self._apply_step(step, sessions)
-            if board.inbox.edits and not (step.orders or board.backlogs):
+            if scheduler.inbox.edits and not (step.dispatches or scheduler.backlogs):
                 await self._wait_for_more_edits()
 
-    def _with_larger_spool(self, dispatch: Dispatch) -> Dispatch:
+    def _with_larger_spool(self, dispatch: PendingDispatch) -> PendingDispatch:
         """Set `processed`, which makes the node buffer more output, if the history keeps more than usual for this job.
         Otherwise a job that writes faster than the history would lose the beginning of its output."""
-        if dispatch.order.processed or self._resources.history.output_limit(dispatch.order.job) <= CAP:
+        if dispatch.dispatch.processed or self._resources.history.output_limit(dispatch.dispatch.job) <= SEGMENT_BYTES:
             return dispatch
-        return Dispatch(msgspec.structs.replace(dispatch.order, processed=True), dispatch.spool)
+        return PendingDispatch(msgspec.structs.replace(dispatch.dispatch, processed=True), dispatch.spool)
 
-    def _apply_step(self, step: Step, sessions: Mapping[str, Session]) -> None:
+    def _apply_step(self, step: Step, sessions: Mapping[str, NodeSession]) -> None:
         """Carry out a committed step that was planned with these sessions."""
         if step.decided:
             self._last_decision_at = asyncio.get_running_loop().time()
-        self.sessions.send_orders([self._with_larger_spool(dispatch) for dispatch in step.orders], sessions)
+        self.sessions.send_dispatches([self._with_larger_spool(dispatch) for dispatch in step.dispatches], sessions)
         self.sessions.send_kills(step.kills)
         for execution, report in step.results:
             self._history.add_result(execution, report)
         for report in step.late_reports:
             self._history.add_late_report(report)
-        for name in step.spent:
+        for name in step.finished_ephemeral_jobs:
             self._deletions.delete_job(name)
         for name, until in step.purge:
             self._deletions.purge_job(name, until)
         for task in self._tasks:
-            task.committed(step)
-        self._statistics.committed(step.states)
-        self._resources.metrics.stepped(step)
+            task.on_commit(step)
+        self._statistics.on_commit(step.states)
+        self._resources.metrics.record_step(step)
         self._resources.failure_log.add(execution for execution, _ in step.results)
 
-    def _on_started(self, message: Started) -> None:
+    def _on_started(self, message: ExecutionStarted) -> None:
         for task in self._tasks:
-            task.started(message)
+            task.on_execution_start(message)
 
     async def _before_output(self, chunks: Sequence[OutputChunk]) -> None:
         for task in self._tasks:
-            await task.output_coming(chunks)
+            await task.before_output(chunks)
 
-    def _on_folded(self, name: str, folded: Folded) -> None:
+    def _on_folded(self, name: str, folded: DigestPosition) -> None:
         """Record which durations the history's statistics include, so that they can be dropped from the job's state."""
-        self._board.folded[name] = folded
-        if name in self._board.imported:
+        self._scheduler.digest_positions[name] = folded
+        if name in self._scheduler.imported_runs:
             self._wake.set()
 
-    def _acknowledge(self, stored: Stored) -> None:
+    def _acknowledge(self, stored: StoredBatch) -> None:
         """Let nodes delete the results and output that the history now holds, and let the runs leave the store."""
         self.sessions.acknowledge(stored)
         done = stored.executions
         for task in self._tasks:
-            done = task.stored(done)
+            done = task.on_results_stored(done)
         if done:
-            self._board.inbox.stored.extend(done)
+            self._scheduler.inbox.archived.extend(done)
             self._wake.set()
 
-    def _apply_changes(self, changes: Sequence[Change]) -> None:
+    def _apply_changes(self, changes: Sequence[RecordChange]) -> None:
         """Pass on what users have written to the store."""
-        suspension = self._resources.holder
+        suspension = self._resources.suspension
         held = bool(suspension.reason)
         for change in changes:
             if change.kind == "clears" and change.new is not None:
                 self._deletions.clear_history(change.name)
-            elif apply_change(self._board, change, held=held):
+            elif apply_change(self._scheduler, change, fires_suspended=held):
                 self._wake.set()
-        if suspension.changed(self._board, changes):
+        if suspension.on_store_change(self._scheduler, changes):
             self._wake.set()
         for task in self._tasks:
-            task.changed(changes)
+            task.on_store_change(changes)
 
     # ---- waiting
 
     async def _await_sessions(self) -> None:
         """Wait for the first sessions, so that fires that are due at once don't go to nodes that are gone."""
         clock = asyncio.get_running_loop().time
-        end = clock() + FIRST_SESSIONS
+        end = clock() + MAX_SESSION_WAIT_SECONDS
         while (remaining := end - clock()) > 0 and not self._stopping:
-            if all(member.name in self.sessions.spools for member in self._resources.members() if member.alive):
+            if all(member.name in self.sessions.spools for member in self._resources.members() if member.is_alive):
                 return
             self._wake.clear()
             await self._sleep(remaining)
@@ -277,18 +288,18 @@ class Leader:
     def _clock_was_set(self, now: TimeNs) -> bool:
         """Return whether this server's clock was set, or another server has written edits with a clock that is
         ahead."""
-        jump = self._jump_detector.check(apart(now))
+        jump = self._jump_detector.check(wall_clock_offset(now))
         if jump:
             log.warning("the clock was set %s by %.1f s", "forward" if jump > 0 else "back", abs(jump) / 1e9)
-        return bool(jump) or self._board.has_future_edits(now)
+        return bool(jump) or self._scheduler.has_future_edits(now)
 
     def _delay_for_pending_starts(self, now: TimeNs) -> float:
         """Return how long (seconds) to leave the processor to executions that are starting. Due fires never wait."""
         unconfirmed = self.sessions.unconfirmed
-        expired = asyncio.get_running_loop().time() - STARTS_FIRST
+        expired = asyncio.get_running_loop().time() - MAX_START_PRIORITY_SECONDS
         while unconfirmed and (oldest := next(iter(unconfirmed.items())))[1] <= expired:
             del unconfirmed[oldest[0]]
-        head = self._board.timeline.head()
+        head = self._scheduler.timeline.peek()
         if not unconfirmed or (head is not None and head[0] <= now):
             return 0.0
         wait = next(iter(unconfirmed.values())) - expired
@@ -296,9 +307,9 @@ class Leader:
 
     async def _wait_for_more_edits(self) -> None:
         """Wait a moment while many jobs are being written, so that their edits share a step. Not if a fire is near."""
-        head = self._board.timeline.head()
-        if head is None or head[0] - self._resources.now() > GATHERING * 1e9:
-            await asyncio.sleep(GATHERING)
+        head = self._scheduler.timeline.peek()
+        if head is None or head[0] - self._resources.now() > EDIT_BATCH_DELAY_SECONDS * 1e9:
+            await asyncio.sleep(EDIT_BATCH_DELAY_SECONDS)
 
     async def _sleep(self, seconds: float) -> None:
         """Wait for an input, at most this long."""
@@ -312,24 +323,26 @@ class Leader:
         """Declare the executions of nodes lost that have been out of contact for too long. By then, the nodes'
         permission to start runs has expired."""
         lost_after = self._resources.lost_after / 1e9
-        for execution in self._board.runs.dispatched():
-            overdue = self.sessions.missing_for(execution.node) > lost_after
-            if overdue and not awaits_its_node(self._board, execution):
-                self._board.inbox.lost.append((execution.key, OUT_OF_CONTACT))
+        for execution in self._scheduler.runs.dispatched():
+            overdue = self.sessions.seconds_disconnected(execution.node) > lost_after
+            if overdue and not awaits_its_node(self._scheduler, execution):
+                self._scheduler.inbox.lost.append((execution.key, OUT_OF_CONTACT_ERROR))
                 self._wake.set()
 
     async def _check_mirror(self) -> None:
         """Raise LeadershipLostError if the mirror lags or has missed edits. The next leader loads them from the
         store."""
-        await mirror_reaches(self._resources, self._committer.revision)
-        if self._resources.mirror.gaps != self._gaps:
-            raise Deposed(GAP)
+        await wait_for_mirror(self._resources, self._committer.revision)
+        if self._resources.mirror.reload_count != self._gaps:
+            raise LeadershipLostError(WATCH_GAP_MESSAGE)
 
 
-async def mirror_reaches(resources: Resources, revision: int) -> None:
+async def wait_for_mirror(resources: LeaderResources, revision: int) -> None:
     """Wait until the mirror shows this revision of the store. Raises LeadershipLostError if that takes too long."""
     try:
-        async with asyncio.timeout(BEHIND):
-            await resources.mirror.reached(revision)
+        async with asyncio.timeout(MAX_MIRROR_LAG_SECONDS):
+            await resources.mirror.wait_for_revision(revision)
     except TimeoutError:
-        raise Deposed(f"the watch of the store has been behind for {BEHIND:.0f} s") from None
+        raise LeadershipLostError(
+            f"the watch of the store has been behind for {MAX_MIRROR_LAG_SECONDS:.0f} s"
+        ) from None

@@ -10,65 +10,65 @@ from dataclasses import replace
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.election.clocks import Jumps, apart
-from dkronpy.cluster.leader.figures import FigureKeeper
-from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
+from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.retention import NO_LIMIT, limits
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, retention_overrides
 from dkronpy.core.planner.step import Inbox
 from dkronpy.core.values.units import HOUR, DurationNs, TimeNs
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import JobError
-from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, Retention
-from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, Store, StoreError
-from dkronpy.util.logs import FirstFailure
+from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, RetentionPolicy
+from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, Delete, Guard, Store, StoreConflictError, StoreError
+from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 # ---- Deletes history that retention no longer keeps.
 
-PRUNING = 10.0
-PRUNING_BATCH = 0.02
-TRUSTED = HOUR
+PRUNE_INTERVAL_SECONDS = 10.0
+PRUNE_BATCH_DELAY_SECONDS = 0.02
+CLOCK_TRUSTED_AFTER_NS = HOUR
 """After this long without a jump, the clock is trusted for every age limit. A wrong clock could delete history
 forever."""
 
 
-async def prune(
+async def prune_history(
     history: History, settings: Settings, jobs: Mapping[str, Versioned[Job]], is_leader: Callable[[], bool]
 ) -> None:
     """Delete expired history while this server leads, until cancelled."""
-    retention = retention_of(settings)
-    default, overrides = retention, dict[str, Retention]()
-    has_more, failures = False, FirstFailure(log)
-    jump_detector, stable_since = Jumps(apart(time.time_ns())), time.monotonic_ns()
+    retention = default_retention(settings)
+    default, overrides = retention, dict[str, RetentionPolicy]()
+    has_more, failures = False, FirstFailureLogger(log)
+    jump_detector, stable_since = ClockJumpDetector(wall_clock_offset(time.time_ns())), time.monotonic_ns()
     while True:
         now, leads = time.time_ns(), is_leader()
-        if jump_detector.check(apart(now)) or not leads:
+        if jump_detector.check(wall_clock_offset(now)) or not leads:
             has_more, stable_since = False, time.monotonic_ns()
         try:
             if leads:
                 if not has_more:
                     stable_for = time.monotonic_ns() - stable_since
-                    default = trusted_limits(retention, stable_for)
+                    default = without_untrusted_age_limits(retention, stable_for)
                     overrides = {
-                        name: trusted_limits(policy, stable_for)
+                        name: without_untrusted_age_limits(policy, stable_for)
                         for name, policy in _job_policies(jobs, retention).items()
                     }
-                has_more = await history.prune(default, own=overrides, now=now)
+                has_more = await history.prune(default, overrides=overrides, now=now)
             failures.succeeded()
         except HistoryError as error:
             has_more = False
             failures.failed("can't delete old history, trying again: %s", error)
-        await asyncio.sleep(PRUNING_BATCH if has_more else PRUNING)
+        await asyncio.sleep(PRUNE_BATCH_DELAY_SECONDS if has_more else PRUNE_INTERVAL_SECONDS)
 
 
-def retention_of(settings: Settings) -> Retention:
+def default_retention(settings: Settings) -> RetentionPolicy:
     """Return what the history keeps of jobs without limits of their own."""
-    return Retention(
+    return RetentionPolicy(
         settings.retention_count,
         settings.retention_age,
         settings.retention_size,
@@ -83,41 +83,41 @@ def output_limit(settings: Settings, jobs: Mapping[str, Versioned[Job]]) -> Outp
 
     def limit(name: str) -> int:
         job = jobs.get(name)
-        overrides = {} if job is None else limits(job.value.retention)
+        overrides = {} if job is None else retention_overrides(job.value.retention)
         return overrides.get("output", settings.retention_output)
 
     return limit
 
 
-def trusted_limits(policy: Retention, stable_for: DurationNs) -> Retention:
+def without_untrusted_age_limits(policy: RetentionPolicy, stable_for: DurationNs) -> RetentionPolicy:
     """Return the policy without the age limits that are longer than the time since the clock last jumped."""
 
     def trusted(age: DurationNs | None) -> DurationNs | None:
-        return age if age is None or stable_for >= min(age, TRUSTED) else NO_LIMIT
+        return age if age is None or stable_for >= min(age, CLOCK_TRUSTED_AFTER_NS) else UNLIMITED_AGE_OR_SIZE
 
     return replace(policy, age=trusted(policy.age), failed_age=trusted(policy.failed_age))
 
 
-def _job_policies(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Retention]:
+def _job_policies(jobs: Mapping[str, Versioned[Job]], default: RetentionPolicy) -> dict[str, RetentionPolicy]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
-    policies: dict[str, Retention] = {}
+    policies: dict[str, RetentionPolicy] = {}
     for name, job in jobs.items():
-        if overrides := limits(job.value.retention):
+        if overrides := retention_overrides(job.value.retention):
             policies[name] = replace(default, **overrides)
     return policies
 
 
 # ---- Copies the audit log from the store to the history, and deletes what is no longer kept in either.
 
-EVERY: Final = 10.0
-KEPT: Final = 1000
+AUDIT_INTERVAL_SECONDS: Final = 10.0
+ARCHIVED_EVENTS_IN_STORE: Final = 1000
 """How many audit events stay in the store after they were archived. Servers of older releases show only these."""
-KEPT_ALONE: Final = 10_000
+MAX_EVENTS_IN_STORE: Final = 10_000
 """How many audit events the store keeps if the history has no audit log."""
 _EVENTS_PER_WRITE: Final = 500
 
 
-class AuditKeeper:
+class AuditArchiver:
     """Moves audit events to the history's `audit_log`, if it has one, and deletes events older than `retention`."""
 
     def __init__(self, store: Store, mirror: Mirror, audit_log: AuditLog | None, retention: DurationNs | None) -> None:
@@ -130,41 +130,43 @@ class AuditKeeper:
 
     async def run(self, is_leader: Callable[[], bool]) -> None:
         """Work while this server leads, until cancelled."""
-        jump_detector, stable_since = Jumps(apart(time.time_ns())), time.monotonic_ns()
+        jump_detector, stable_since = ClockJumpDetector(wall_clock_offset(time.time_ns())), time.monotonic_ns()
 
         async def archive() -> None:
             nonlocal stable_since
             now = time.time_ns()
-            if jump_detector.check(apart(now)):
+            if jump_detector.check(wall_clock_offset(now)):
                 stable_since = time.monotonic_ns()
             if is_leader():
-                trusted = time.monotonic_ns() - stable_since >= min(self._retention or 0, TRUSTED)
-                await self.step(now if trusted else 0)
+                trusted = time.monotonic_ns() - stable_since >= min(self._retention or 0, CLOCK_TRUSTED_AFTER_NS)
+                await self.archive_once(now if trusted else 0)
             else:
                 self._copied.clear()
 
         warning = "can't move acts to the history, trying again"
-        await run_periodically(archive, EVERY, wait_first=True, retry_on=(StoreError, HistoryError), warning=warning)
+        await run_periodically(
+            archive, AUDIT_INTERVAL_SECONDS, wait_first=True, retry_on=(StoreError, HistoryError), warning=warning
+        )
 
-    async def step(self, now: TimeNs) -> None:
+    async def archive_once(self, now: TimeNs) -> None:
         """Copy and delete events once. `now` is 0 if the clock can't be trusted. Raises StoreError and HistoryError."""
         # Ids begin with the zero-padded time, so they sort by age.
         cutoff_id = "" if self._retention is None else f"{max(now - self._retention, 0):020d}"
-        events = self._mirror.activity
+        events = self._mirror.audit_events
         if self._audit_log is None:
             ids = sorted(events)
-            old = ids[:-KEPT_ALONE]
+            old = ids[:-MAX_EVENTS_IN_STORE]
             await self._delete_from_store(old + [id for id in ids[len(old) :] if id < cutoff_id])
             return
         await self._copy(self._audit_log)
         await self._delete_from_store(
-            [id for id in sorted(events)[:-KEPT] if self._copied.get(id) == events[id].revision]
+            [id for id in sorted(events)[:-ARCHIVED_EVENTS_IN_STORE] if self._copied.get(id) == events[id].revision]
         )
         if cutoff_id:
             await self._audit_log.prune(cutoff_id)
 
     async def _copy(self, audit_log: AuditLog) -> None:
-        events = dict(self._mirror.activity)
+        events = dict(self._mirror.audit_events)
         self._copied = {id: revision for id, revision in self._copied.items() if id in events}
         new = [id for id, entry in events.items() if self._copied.get(id) != entry.revision]
         for start in range(0, len(new), _EVENTS_PER_WRITE):
@@ -174,11 +176,13 @@ class AuditKeeper:
 
     async def _delete_from_store(self, ids: Sequence[str]) -> None:
         """Delete events from the store, unless they have changed meanwhile."""
-        key = self._mirror.keys.audit_entry
+        key = self._mirror.keys.audit_event
         # Each event takes two parts of a commit: a guard and a deletion.
-        for start in range(0, len(ids), MAX_PARTS // 2):
+        for start in range(0, len(ids), MAX_COMMIT_PARTS // 2):
             batch = [
-                (id, entry) for id in ids[start : start + MAX_PARTS // 2] if (entry := self._mirror.activity.get(id))
+                (id, entry)
+                for id in ids[start : start + MAX_COMMIT_PARTS // 2]
+                if (entry := self._mirror.audit_events.get(id))
             ]
             if not batch:
                 continue
@@ -186,41 +190,47 @@ class AuditKeeper:
                 await self._store.commit(
                     [Guard(key(id), entry.revision) for id, entry in batch], [Delete(key(id)) for id, _ in batch]
                 )
-            except Conflict:
+            except StoreConflictError:
                 return  # the next round deletes the others
 
 
 # ---- Indexes the outputs in the history for searches by text.
 
-INDEXING = 60.0
+INDEX_INTERVAL_SECONDS = 60.0
 """Seconds between rounds. Outputs that change during a round are indexed once in the next."""
-SHARE = 0.1
+MAX_INDEXING_TIME_FRACTION = 0.1
 """Indexing pauses between batches, so that it doesn't keep results from being written."""
 
 
 async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None:
     """Index outputs until cancelled. A shared index is only updated by the leader, a local one by every server."""
-    failures = FirstFailure(log)
+    failures = FirstFailureLogger(log)
     while True:
         started_at, has_more = time.monotonic(), False
-        if history.own_index or is_leader():
+        if history.has_local_index or is_leader():
             try:
-                has_more = await history.index()
+                has_more = await history.update_text_index()
                 failures.succeeded()
             except HistoryError as error:
                 failures.failed("can't index outputs in the history, trying again: %s", error)
-        await asyncio.sleep((time.monotonic() - started_at) * (1 / SHARE - 1) if has_more else INDEXING)
+        await asyncio.sleep(
+            (time.monotonic() - started_at) * (1 / MAX_INDEXING_TIME_FRACTION - 1)
+            if has_more
+            else INDEX_INTERVAL_SECONDS
+        )
 
 
 # ---- Deletes histories, deleted jobs' records and ephemeral jobs, one after the other, while the leader continues.
 
-RETRY = 2.0
+DELETE_RETRY_SECONDS = 2.0
 
 
-class Deletion:
+class DeletionQueue:
     """Deletes in the background, reports finished deletions to the scheduler's inbox, and then calls `wake`."""
 
-    def __init__(self, resources: Resources, inbox: Inbox, statistics: FigureKeeper, wake: Callable[[], None]) -> None:
+    def __init__(
+        self, resources: LeaderResources, inbox: Inbox, statistics: StatisticsWriter, wake: Callable[[], None]
+    ) -> None:
         self._resources = resources
         self._inbox = inbox
         self._statistics = statistics
@@ -249,7 +259,7 @@ class Deletion:
 
         async def work() -> None:
             await self._delete_history(name, until)
-            await delete_records(self._resources.store, self._resources.keys, name, until)
+            await delete_job_records(self._resources.store, self._resources.keys, name, until)
             self._inbox.purged.append(name)
             self._wake()
 
@@ -265,17 +275,17 @@ class Deletion:
                 log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
             except StoreError as error:
                 log.warning("can't delete an ephemeral job yet, trying again: %s", error, extra={"job": name})
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(DELETE_RETRY_SECONDS)
                 self.delete_job(name)
 
         self._queue.put_nowait(work)
 
     async def _delete_history(self, name: str, until: TimeNs) -> None:
-        async with self._statistics.writing:
+        async with self._statistics.write_lock:
             await _retry(lambda: self._resources.history.delete(name, until=until), HistoryError, name)
 
 
-async def delete_records(store: Store, keys: Keys, name: str, until: TimeNs) -> None:
+async def delete_job_records(store: Store, keys: Keys, name: str, until: TimeNs) -> None:
     """Delete the job's edits, links and ping URL up to `until`, and repeat that until the store accepts it."""
     last = keys.edit(name, until)
 
@@ -284,7 +294,7 @@ async def delete_records(store: Store, keys: Keys, name: str, until: TimeNs) -> 
         if ping is not None and keys.ping.decode(ping.value).since <= until:
             await store.commit([Guard(ping.key, ping.revision)], [Delete(ping.key)])
         while True:
-            page = await store.list(keys.edit.prefix(name), limit=MAX_PARTS)
+            page = await store.list(keys.edit.prefix(name), limit=MAX_COMMIT_PARTS)
             old = [entry.key for entry in page.entries if entry.key <= last]
             if not old:
                 break
@@ -294,10 +304,10 @@ async def delete_records(store: Store, keys: Keys, name: str, until: TimeNs) -> 
             links = [entry.key for entry in page.entries if keys.link.decode(entry.value).since <= until]
             if not links:
                 return
-            await store.commit([], [Delete(key) for key in links[:MAX_PARTS]])
+            await store.commit([], [Delete(key) for key in links[:MAX_COMMIT_PARTS]])
 
     await _retry(work, StoreError, name)
 
 
 async def _retry(work: Callable[[], Awaitable[object]], expected: type[Exception], name: str) -> None:
-    await retry(work, expected, "can't delete a job's records yet", lambda: RETRY, job=name)
+    await retry(work, expected, "can't delete a job's records yet", lambda: DELETE_RETRY_SECONDS, job=name)

@@ -10,31 +10,31 @@ from dataclasses import dataclass, field
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.leader.failure_log import FailureLog
-from dkronpy.cluster.leader.questions import OpenQuestions
+from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import Started
+from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
-from dkronpy.core.planner.board import Board
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.store.contract import Store
 
 
 @dataclass(frozen=True)
-class Term:
+class TermContext:
     """The leader's state for a `TermTask`. At its creation, the scheduler state is up to date with the store's
     mirror."""
 
-    resources: Resources
+    resources: LeaderResources
     epoch: Epoch
-    board: Board
-    questions: OpenQuestions
+    scheduler: SchedulerState
+    node_requests: PendingNodeRequests
     wake: Callable[[], None]
     """Makes the leader plan, because there is a new input."""
 
@@ -46,25 +46,25 @@ class TermTask:
         """Work until cancelled. An error ends the term."""
         raise NotImplementedError
 
-    def changed(self, changes: Sequence[Change]) -> None:
+    def on_store_change(self, changes: Sequence[RecordChange]) -> None:
         """Handle records that have changed in the store."""
 
-    def committed(self, step: Step) -> None:
+    def on_commit(self, step: Step) -> None:
         """Handle a step, a batch of scheduling decisions, after its commit."""
 
-    def started(self, message: Started) -> None:
+    def on_execution_start(self, message: ExecutionStarted) -> None:
         """Handle a node's report that it has started an execution."""
 
-    async def output_coming(self, chunks: Sequence[OutputChunk]) -> None:
+    async def before_output(self, chunks: Sequence[OutputChunk]) -> None:
         """Handle output before it is written to the history, which may then truncate its beginning."""
 
-    def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
+    def on_results_stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
         """Handle results that the history now holds, and return the executions that may leave the store. The task must
         later add the remaining ones to `Inbox.archived`; subsequent tasks don't see them."""
         return executions
 
 
-class Holder:
+class FireSuspension:
     """Decides whether the leader suspends its fires because another scheduler is in charge, as on a standby cluster.
     This base class never suspends them."""
 
@@ -76,17 +76,17 @@ class Holder:
     async def check(self) -> None:
         """Find out which scheduler is in charge, before a new or stalled leader decides. Raises LeadershipLostError."""
 
-    async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
+    async def apply_transition(self, resources: LeaderResources, epoch: Versioned[Epoch]) -> None:
         """Suspend or resume fires if that is due, before the scheduler state is loaded. Raises LeadershipLostError."""
 
-    def attach(self, board: Board, *, held: bool) -> None:
+    def attach(self, scheduler: SchedulerState, *, fires_suspended: bool) -> None:
         """Record the suspension in a newly loaded scheduler state, which has no schedules if `fires_suspended`."""
 
-    def changed(self, board: Board, changes: Sequence[Change]) -> bool:
+    def on_store_change(self, scheduler: SchedulerState, changes: Sequence[RecordChange]) -> bool:
         """Handle records that have changed in the store, and return whether to wake the leader."""
         return False
 
-    def must_switch(self, board: Board) -> bool:
+    def is_transition_due(self, scheduler: SchedulerState) -> bool:
         """Return whether the leader must reload its state now, so that fires can be suspended or resumed."""
         return False
 
@@ -98,7 +98,7 @@ async def no_other_clocks(fresh: bool) -> str | None:
 
 
 @dataclass(frozen=True)
-class Resources:
+class LeaderResources:
     """The parts of the server that the leader uses. They outlast a term."""
 
     store: Store
@@ -121,6 +121,6 @@ class Resources:
     Returns why this server may not lead, or None if its clock is right."""
     suspected: Callable[[], Collection[str]] = frozenset
     """Returns the members that gossip suspects to have failed."""
-    tasks: Sequence[Callable[[Term], TermTask]] = ()
+    tasks: Sequence[Callable[[TermContext], TermTask]] = ()
     """The factories of the features' tasks. They run before the first plan, and one may set the planner's observer."""
-    holder: Holder = field(default_factory=Holder)
+    suspension: FireSuspension = field(default_factory=FireSuspension)

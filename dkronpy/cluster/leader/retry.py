@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from dkronpy.util.logs import FirstFailure
+from dkronpy.util.logs import FirstFailureLogger
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -21,7 +21,7 @@ async def retry(
     **log_fields: object,
 ) -> T:
     """Call `work` until it raises none of the `errors`, and return its result. The first failure logs the warning."""
-    failures = FirstFailure(log)
+    failures = FirstFailureLogger(log)
     while True:
         try:
             return await work()

@@ -12,53 +12,53 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from dkronpy.cluster.election.clocks import measure
-from dkronpy.cluster.leader.history_writer import HistoryWriter, Stored
-from dkronpy.cluster.leader.questions import OpenQuestions
-from dkronpy.cluster.rpc.channel import Keys, Offset
+from dkronpy.cluster.election.clocks import measure_clock_offset
+from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
+from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
+from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import (
-    AnswerPart,
+from dkronpy.core.model.nodes.messages import (
     Attach,
-    Ended,
+    Dispatch,
+    DispatchBatch,
+    DispatchRejected,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
     ExecutionStatus,
     Inventory,
-    Key,
-    Kill,
+    KillExecution,
     LeaseGrant,
     LeaseRequest,
-    NoAnswer,
-    Order,
-    Orders,
+    MigrationRequestFailed,
+    MigrationResponsePart,
     OutputPart,
     OutputStored,
-    Rejected,
     ResultsStored,
-    Started,
     ToLeader,
     ToNode,
 )
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.options import hidden_options
-from dkronpy.core.options.later_options import in_words, later_option
-from dkronpy.core.options.options import Description
-from dkronpy.core.planner.step import Dispatch, Inbox
+from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
+from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.step import Inbox, PendingDispatch
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.storage.catalog.writers.secrets import Unusable
-from dkronpy.util.tasks import needed
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
+from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
 # ---- Compares the nodes' clocks with the leader's, logs those that are wrong, and corrects the times that their nodes
 # report.
 
-WRONG = 2 * SECOND
-INTERVAL = 30.0
-INTERVAL_IF_WRONG = 2.0
+MAX_CLOCK_SKEW_NS = 2 * SECOND
+CLOCK_CHECK_INTERVAL_SECONDS = 30.0
+SKEWED_CLOCK_INTERVAL_SECONDS = 2.0
 """A skewed clock is checked more often, because once it has been fixed, correcting the node's times makes them
 wrong."""
-PAUSE = 0.03
+MIN_CLOCK_CHECK_GAP_SECONDS = 0.03
 
 
 class NodeClocks:
@@ -68,37 +68,37 @@ class NodeClocks:
         self.offsets: dict[str, float] = {}
         self._skews: dict[str, int] = {}
 
-    async def run(self, dialer: Dialer, name: str, keys: Keys, members: Callable[[], Sequence[Member]]) -> None:
+    async def run(self, dialer: Dialer, name: str, keys: KeyProvider, members: Callable[[], Sequence[Member]]) -> None:
         """Compare the clocks of all nodes except `name`, which is this one, until cancelled."""
 
         def others() -> list[Member]:
-            alive = [member for member in members() if member.alive and member.name != name]
+            alive = [member for member in members() if member.is_alive and member.name != name]
             for gone in self.offsets.keys() - {member.name for member in alive}:
                 del self.offsets[gone]
                 self._skews.pop(gone, None)
             return alive
 
         def wrong() -> list[Member]:
-            return [member for member in others() if abs(self.offsets.get(member.name, 0)) * SECOND > WRONG]
+            return [member for member in others() if abs(self.offsets.get(member.name, 0)) * SECOND > MAX_CLOCK_SKEW_NS]
 
         async def compare(select_nodes: Callable[[], Sequence[Member]], interval: float) -> None:
             while True:
                 nodes = select_nodes()
                 for member in nodes:
-                    if (offset := await measure(dialer, name, keys, member)) is not None:
-                        self.measured(member.name, offset)
-                    await asyncio.sleep(max(interval / len(nodes), PAUSE))
+                    if (offset := await measure_clock_offset(dialer, name, keys, member)) is not None:
+                        self.record_offset(member.name, offset)
+                    await asyncio.sleep(max(interval / len(nodes), MIN_CLOCK_CHECK_GAP_SECONDS))
                 if not nodes:
                     await asyncio.sleep(interval)
 
         async with asyncio.TaskGroup() as group:
-            needed(group, compare(wrong, INTERVAL_IF_WRONG), "the comparison of wrong clocks")
-            await compare(others, INTERVAL)
+            start_critical_task(group, compare(wrong, SKEWED_CLOCK_INTERVAL_SECONDS), "the comparison of wrong clocks")
+            await compare(others, CLOCK_CHECK_INTERVAL_SECONDS)
 
-    def measured(self, node: str, offset: Offset) -> None:
+    def record_offset(self, node: str, offset: ClockOffset) -> None:
         """Record the result of a comparison. Log once when a clock is wrong, and once when it is right again."""
         self.offsets[node] = offset.ahead / SECOND
-        if abs(offset.ahead) - offset.error <= WRONG:
+        if abs(offset.ahead) - offset.error <= MAX_CLOCK_SKEW_NS:
             if self._skews.pop(node, None) is not None:
                 log.info("a node's clock is right again", extra={"peer": node})
             return
@@ -113,15 +113,15 @@ class NodeClocks:
             )
         self._skews[node] = offset.ahead
 
-    def corrected(self, node: str, message: ToLeader) -> ToLeader:
+    def correct_times(self, node: str, message: ToLeader) -> ToLeader:
         """Return a node's message with its times converted to this server's clock."""
         ahead = self._skews.get(node)
         if ahead is None:
             return message
         match message:
-            case Ended():
+            case ExecutionEnded():
                 return _shift_result(message, ahead)
-            case Started():
+            case ExecutionStarted():
                 return msgspec.structs.replace(message, at=message.at - ahead)
             case Inventory():
                 return msgspec.structs.replace(
@@ -131,7 +131,7 @@ class NodeClocks:
                 return message
 
 
-def _shift_result(report: Ended, ahead: DurationNs) -> Ended:
+def _shift_result(report: ExecutionEnded, ahead: DurationNs) -> ExecutionEnded:
     started = None if report.started is None else report.started - ahead
     return msgspec.structs.replace(report, started=started, finished=report.finished - ahead)
 
@@ -144,7 +144,7 @@ def _shift_status(run: ExecutionStatus, ahead: DurationNs) -> ExecutionStatus:
 # ---- Sends dispatches to the nodes, and puts their reports into the scheduler's inbox.
 
 
-class Session(Protocol):
+class NodeSession(Protocol):
     """A session with one node. Messages arrive in order, or the session ends."""
 
     node: str
@@ -160,10 +160,10 @@ class Session(Protocol):
         ...
 
 
-S = TypeVar("S", bound=Session)
+S = TypeVar("S", bound=NodeSession)
 
 
-class Sessions:
+class NodeSessions:
     """Holds at most one session for each node. `wake` is called when the inbox has something new, and `started` when a
     node has started an execution. `holds_lease` returns whether nodes may start executions. `secret` decrypts a
     secret."""
@@ -177,17 +177,17 @@ class Sessions:
         now: Callable[[], TimeNs],
         holds_lease: Callable[[], bool],
         wake: Callable[[], None],
-        started: Callable[[Started], None],
+        started: Callable[[ExecutionStarted], None],
         secret: Callable[[str], str],
     ) -> None:
         self.epoch = epoch.epoch
         self.spools: dict[str, str] = {}
         """The spool of each node that has sent its inventory. Only these nodes can get dispatches."""
-        self.offers: dict[str, Sequence[Description]] = {}
+        self.executors_by_node: dict[str, Sequence[PluginDescription]] = {}
         """The executors that packages on each of these nodes have."""
-        self.unconfirmed: dict[Key, float] = {}
+        self.unconfirmed: dict[ExecutionKey, float] = {}
         """The event loop time at which each unconfirmed dispatch was sent, oldest first."""
-        self.questions = OpenQuestions()
+        self.node_requests = PendingNodeRequests()
         self._leader = epoch.node
         self._inbox = inbox
         self._history = history
@@ -201,7 +201,7 @@ class Sessions:
         self._warned_of_plaintext = False
         self._lease_requests: dict[str, int] = {}
         """The time of each node's newest request for a start lease, until the lease is granted."""
-        self._open: dict[str, Session] = {}
+        self._open: dict[str, NodeSession] = {}
         self._disconnected_since: dict[str, float] = {}
         """The event loop time at which `seconds_disconnected` first found each node without a session."""
 
@@ -214,7 +214,7 @@ class Sessions:
         self._wake()
         return session
 
-    def detach(self, session: Session) -> None:
+    def detach(self, session: NodeSession) -> None:
         """End a session. Dispatches that the node has not confirmed wait for its next inventory."""
         if self._open.get(session.node) is session:
             del self._open[session.node]
@@ -223,9 +223,9 @@ class Sessions:
 
     def _forget(self, node: str) -> None:
         self.spools.pop(node, None)
-        self.offers.pop(node, None)
+        self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
-        self.questions.end(node)
+        self.node_requests.on_session_end(node)
         for key in [key for key in self.unconfirmed if key[3] == node]:
             del self.unconfirmed[key]
 
@@ -234,11 +234,11 @@ class Sessions:
         for session in self._open.values():
             session.close()
 
-    def current(self) -> Mapping[str, Session]:
+    def current(self) -> Mapping[str, NodeSession]:
         """Return the open sessions as they are now, by node."""
         return dict(self._open)
 
-    def missing_for(self, node: str) -> float:
+    def seconds_disconnected(self, node: str) -> float:
         """Return how long (seconds) the node has had no session, counted from the first call that found none."""
         if node in self._open:
             return 0.0
@@ -247,15 +247,15 @@ class Sessions:
 
     # ---- from nodes
 
-    def receive(self, session: Session, message: ToLeader) -> None:
+    def receive(self, session: NodeSession, message: ToLeader) -> None:
         """Handle a node's message. Messages of an earlier session are ignored."""
         if self._open.get(session.node) is not session:
             return
         match message:
-            case Ended(key):
+            case ExecutionEnded(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.ended.append(message)
-            case Started(key):
+            case ExecutionStarted(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
                 self._on_started(message)
@@ -264,18 +264,18 @@ class Sessions:
                 return
             case Inventory(spool):
                 self.spools[session.node] = spool
-                self.offers[session.node] = message.executors
+                self.executors_by_node[session.node] = message.executors
                 self._capabilities[session.node] = msgspec.structs.replace(message, executions=())
                 self._inbox.inventories.append((session.node, message))
-                self.questions.begin(session.node, message, session.send)
-            case AnswerPart() | NoAnswer():
-                self.questions.receive(session.node, message)
+                self.node_requests.on_session_start(session.node, message, session.send)
+            case MigrationResponsePart() | MigrationRequestFailed():
+                self.node_requests.receive(session.node, message)
                 return
             case LeaseRequest(at):
                 self._lease_requests[session.node] = at
                 self._grant_lease(session)
                 return
-            case Rejected(key):
+            case DispatchRejected(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.reject(message, self._now())
         if not self.unconfirmed:  # else the leader still waits for executions to start
@@ -283,52 +283,52 @@ class Sessions:
 
     # ---- to nodes
 
-    def _grant_lease(self, session: Session) -> None:
+    def _grant_lease(self, session: NodeSession) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""
         if session.node in self._lease_requests and self._holds_lease():
             session.send(LeaseGrant(self._lease_requests.pop(session.node)))
 
-    def send_orders(self, dispatches: Sequence[Dispatch], planned_for: Mapping[str, Session]) -> None:
+    def send_dispatches(self, dispatches: Sequence[PendingDispatch], planned_for: Mapping[str, NodeSession]) -> None:
         """Send each dispatch to its node, if the node is still in the session that the dispatch was planned for.
 
         Otherwise, or if the node's spool was not known yet, the next inventory shows that the node lacks the dispatch,
         and it is sent then. So a node never gets a dispatch twice."""
         now = asyncio.get_running_loop().time()
         for planned in dispatches:
-            dispatch = planned.order
+            dispatch = planned.dispatch
             session = self._open.get(dispatch.node)
             if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
                 continue
             inventory = self._capabilities.get(dispatch.node)
             knows_options = inventory is not None and inventory.knows_later_options
-            if not knows_options and (option := later_option(dispatch.executor, dispatch.config)):
-                self._refuse(dispatch, f"node {dispatch.node} doesn't know {in_words(option)}: upgrade it")
+            if not knows_options and (option := find_newer_option(dispatch.executor, dispatch.config)):
+                self._refuse(dispatch, f"node {dispatch.node} doesn't know {describe_newer_option(option)}: upgrade it")
             elif (ready := self._with_secrets(dispatch, session)) is not None:
                 # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
                 self._grant_lease(session)
-                session.send(Orders(planned.spool, (ready,)))  # a batch might exceed the frame limit
+                session.send(DispatchBatch(planned.spool, (ready,)))  # a batch might exceed the frame limit
                 self.unconfirmed[dispatch.key] = now
 
-    def _refuse(self, dispatch: Order, reason: str) -> None:
+    def _refuse(self, dispatch: Dispatch, reason: str) -> None:
         """Let the attempt fail without sending its dispatch."""
-        self._inbox.reject(Rejected(dispatch.key, reason), self._now())
+        self._inbox.reject(DispatchRejected(dispatch.key, reason), self._now())
         self._wake()
 
-    def _with_secrets(self, dispatch: Order, session: Session) -> Order | None:
+    def _with_secrets(self, dispatch: Dispatch, session: NodeSession) -> Dispatch | None:
         """Add the secrets that the execution needs, and the hidden options, so that the node masks them too. If that is
         impossible, the attempt fails: return None."""
-        names = dispatch.named_secrets
+        names = dispatch.secret_names
         hidden = {
             f"({name})": dispatch.config[name]
-            for name in hidden_options.of_executor(dispatch.executor, dispatch.config)
+            for name in hidden_options.hidden_executor_options(dispatch.executor, dispatch.config)
         }
         if not names:
             return msgspec.structs.replace(dispatch, secrets=hidden) if hidden else dispatch
         try:
             if session.node not in self._capabilities or not self._capabilities[session.node].takes_secrets:
-                raise Unusable(f"node {session.node} can't take secrets: upgrade it")
+                raise UnusableRecordError(f"node {session.node} can't take secrets: upgrade it")
             secrets = hidden | {name: self._secret(name) for name in names}
-        except Unusable as error:
+        except UnusableRecordError as error:
             self._refuse(dispatch, str(error))
             return None
         if not (session.encrypted or self._warned_of_plaintext):
@@ -336,17 +336,17 @@ class Sessions:
             log.warning("jobs' secrets are sent to %s unencrypted: give every node the same --encrypt", session.node)
         return msgspec.structs.replace(dispatch, secrets=secrets)
 
-    def send_kills(self, kills: Sequence[Kill]) -> None:
+    def send_kills(self, kills: Sequence[KillExecution]) -> None:
         for kill in kills:
             if (session := self._open.get(kill.key[3])) is not None:
                 session.send(kill)
 
-    def acknowledge(self, stored: Stored) -> None:
+    def acknowledge(self, stored: StoredBatch) -> None:
         """Tell the nodes which of their output and results the history holds."""
         for key, offset in stored.output:
             if (session := self._open.get(key[3])) is not None:
                 session.send(OutputStored(key, offset))
-        by_node: dict[str, list[Key]] = {}
+        by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:
             by_node.setdefault(key[3], []).append(key)
         for node, keys in by_node.items():

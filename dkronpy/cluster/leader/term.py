@@ -5,21 +5,21 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 
-from dkronpy.cluster.election.clocks import Jumps, apart
-from dkronpy.cluster.leader.board_sync import load_board
+from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.connections import keep_local_session, keep_session
-from dkronpy.cluster.leader.leader import Leader, mirror_reaches
-from dkronpy.cluster.leader.resources import Resources
-from dkronpy.cluster.leader.sessions import NodeClocks, Sessions
+from dkronpy.cluster.leader.leader import Leader, wait_for_mirror
+from dkronpy.cluster.leader.resources import LeaderResources
+from dkronpy.cluster.leader.sessions import NodeClocks, NodeSessions
+from dkronpy.cluster.leader.state_sync import load_scheduler_state
 from dkronpy.cluster.node.node import Node
-from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.records import Epoch
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.util.garbage import collect_only_new
-from dkronpy.util.tasks import needed
+from dkronpy.util.garbage import freeze_and_enable_gc
+from dkronpy.util.tasks import start_critical_task
 
 
 @dataclass(eq=False, repr=False)
@@ -27,11 +27,11 @@ class LeaderTerm:
     """One term of this server as the leader. `_members_changed` is set whenever the members may have changed.
     `_store` is None for an outside store."""
 
-    _resources: Resources
+    _resources: LeaderResources
     _epoch: Versioned[Epoch]
     _node: Node
     _dialer: Dialer
-    _keys: Keys
+    _keys: KeyProvider
     _members_changed: asyncio.Event
     _store: StoreId | None
 
@@ -65,7 +65,9 @@ class LeaderTerm:
                 if self._stopping:
                     leader.stop()
                 async with asyncio.TaskGroup() as group:
-                    sessions = needed(group, self._keep_sessions(leader.sessions), "the sessions with the nodes")
+                    sessions = start_critical_task(
+                        group, self._keep_sessions(leader.sessions), "the sessions with the nodes"
+                    )
                     await leader.run()
                     sessions.cancel()
                 if self._stopping:
@@ -76,18 +78,18 @@ class LeaderTerm:
         finally:
             metrics.stopped_leading()
 
-    async def _keep_sessions(self, sessions: Sessions) -> None:
+    async def _keep_sessions(self, sessions: NodeSessions) -> None:
         """Stay in session with every member that is alive."""
-        collect_only_new()
+        freeze_and_enable_gc()
         own_name, members = self._node.name, self._resources.members
         tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
-            needed(group, keep_local_session(sessions, self._node), "the session with this node")
+            start_critical_task(group, keep_local_session(sessions, self._node), "the session with this node")
             clocks = self.clocks.run(self._dialer, own_name, self._keys, members)
-            needed(group, clocks, "the comparison of the nodes' clocks")
+            start_critical_task(group, clocks, "the comparison of the nodes' clocks")
             while True:
                 self._members_changed.clear()
-                others = [member for member in members() if member.alive and member.name != own_name]
+                others = [member for member in members() if member.is_alive and member.name != own_name]
                 alive_nodes = {(member.name, member.tags["rpc_addr"]): member for member in others}
                 for gone in [key for key in tasks if key not in alive_nodes]:
                     tasks.pop(gone).cancel()
@@ -96,16 +98,16 @@ class LeaderTerm:
                         session = keep_session(
                             sessions, self.clocks, self._dialer, member, own_name, self._keys, self._store
                         )
-                        tasks[key] = needed(group, session, f"the session with {member.name}")
+                        tasks[key] = start_critical_task(group, session, f"the session with {member.name}")
                 await self._members_changed.wait()
 
 
-async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: ClockCorrection) -> Leader:
+async def take_over(resources: LeaderResources, epoch: Versioned[Epoch], correction: ClockCorrection) -> Leader:
     """Load the scheduler state and return its leader, once this server's clock is right and the store has no decisions
     from the future. Raises LeadershipLostError."""
-    jumps = Jumps(apart(resources.now()))
-    await mirror_reaches(resources, epoch.revision)
-    await resources.holder.check()
+    jumps = ClockJumpDetector(wall_clock_offset(resources.now()))
+    await wait_for_mirror(resources, epoch.revision)
+    await resources.suspension.check()
     await correction.run()
-    await resources.holder.switch(resources, epoch)
-    return Leader(resources, epoch, await load_board(resources, epoch.value.epoch), jumps)
+    await resources.suspension.apply_transition(resources, epoch)
+    return Leader(resources, epoch, await load_scheduler_state(resources, epoch.value.epoch), jumps)

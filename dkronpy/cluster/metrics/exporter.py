@@ -10,14 +10,14 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.cluster.metrics.job_metrics import JobRow, JobText, stored_quantiles, version_info
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer, JobRow, stored_quantiles, version_info
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.storage.history.contract import History, HistoryError
 
 log = logging.getLogger(__name__)
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
-PAGE: Final = 500
+JOBS_PER_PAGE: Final = 500
 
 
 class Exporter:
@@ -25,7 +25,12 @@ class Exporter:
     them."""
 
     def __init__(
-        self, history: History, text: JobText, *, cache_time: float, clock: Callable[[], float] = time.monotonic
+        self,
+        history: History,
+        text: JobMetricsRenderer,
+        *,
+        cache_time: float,
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._history = history
         self._text = text
@@ -43,7 +48,7 @@ class Exporter:
                 await self._read()
             return await asyncio.to_thread(self._render)
 
-    def forget(self) -> None:
+    def invalidate_cache(self) -> None:
         """Read the history again at the next request."""
         self._read_at = None
 
@@ -67,26 +72,26 @@ class Exporter:
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         after = ""
         while True:
-            page = await self._history.figures(after=after, limit=PAGE)
+            page = await self._history.list_statistics(after=after, limit=JOBS_PER_PAGE)
             rows.update(await asyncio.to_thread(self._to_rows, page))
-            if len(page) < PAGE:
+            if len(page) < JOBS_PER_PAGE:
                 break
             after = page[-1].job
         self._rows = rows
         self._read_at = self._clock()
         self._read_seconds = self._read_at - started_at
 
-    def _to_rows(self, page: Sequence[JobFigures]) -> dict[str, tuple[tuple[int, int], JobRow]]:
+    def _to_rows(self, page: Sequence[JobStatistics]) -> dict[str, tuple[tuple[int, int], JobRow]]:
         """Return each job's statistics version and metric row. A row is reused while the version is unchanged."""
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         for record in page:
             if record.shadow:
                 continue
             cached = self._rows.get(record.job)
-            if cached is None or cached[0] != record.figures.age:
+            if cached is None or cached[0] != record.figures.version:
                 values = stored_quantiles(record, self._text.quantiles)
                 cached = (
-                    record.figures.age,
+                    record.figures.version,
                     JobRow(
                         record.job,
                         record.success,
@@ -104,5 +109,5 @@ class Exporter:
         text = self._text
         rows = [row for _, row in self._rows.values()]
         return "".join(
-            (*text.parts(rows, ()), text.about(self._read_seconds), version_info("dkron_build_info"))
+            (*text.render(rows, ()), text.render_exporter_metrics(self._read_seconds), version_info("dkron_build_info"))
         ).encode()

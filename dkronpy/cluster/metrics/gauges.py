@@ -17,8 +17,8 @@ from prometheus_client.registry import Collector
 from dkronpy.cluster.metrics.job_metrics import JobRow, RunningRow
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.options.checks import Figure, figures
-from dkronpy.core.planner.board import Board
+from dkronpy.core.options.checks import PerformanceValue, parse_performance_data
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -26,7 +26,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 MAX_CHECKS: Final = 5_000
 """The most results that are kept, one for each check and node."""
-MAX_FIGURES: Final = 10_000
+MAX_PERFORMANCE_VALUES: Final = 10_000
 
 
 class _Check(NamedTuple):
@@ -36,15 +36,15 @@ class _Check(NamedTuple):
     run: int
     status: int
     at: float
-    figures: list[Figure]
+    figures: list[PerformanceValue]
 
 
 class CheckResults(Collector):
     """Collects the latest check results by job and node. The callback returns the scheduler state, or None while
     another server leads, which drops all results."""
 
-    def __init__(self, board: Callable[[], Board | None]) -> None:
-        self._board = board
+    def __init__(self, scheduler: Callable[[], SchedulerState | None]) -> None:
+        self._scheduler = scheduler
         self._results: dict[tuple[str, str], _Check] = {}
 
     def add(self, execution: Execution, output: bytes) -> None:
@@ -57,19 +57,19 @@ class CheckResults(Collector):
         should_keep = len(self._results) < MAX_CHECKS if previous is None else previous.run <= execution.group
         if should_keep:
             ended = (execution.finished or 0) / 1e9
-            self._results[key] = _Check(execution.group, execution.check.code, ended, figures(output))
+            self._results[key] = _Check(execution.group, execution.check.code, ended, parse_performance_data(output))
 
     def _drop_old(self) -> None:
         """Drop the results of deleted jobs and of shadows, and those of nodes on which a job's newest run did not take
         place."""
-        board = self._board()
+        scheduler = self._scheduler()
         self._results = {
             (job, node): check
             for (job, node), check in self._results.items()
-            if board is not None
-            and job in board.jobs
-            and not board.jobs[job].shadow
-            and check.run >= board.state(job).status_group
+            if scheduler is not None
+            and job in scheduler.jobs
+            and not scheduler.jobs[job].shadow
+            and check.run >= scheduler.state(job).status_group
         }
 
     def collect(self) -> Iterable[Metric]:
@@ -82,7 +82,7 @@ class CheckResults(Collector):
         values = GaugeMetricFamily(
             "dkron_check_value", "Performance data of a check, in its own units.", labels=(*labels, "label", "unit")
         )
-        remaining = MAX_FIGURES
+        remaining = MAX_PERFORMANCE_VALUES
         for key, check in self._results.items():
             status.add_metric(key, check.status)
             times.add_metric(key, check.at)
@@ -105,27 +105,27 @@ class JobRows(Protocol):
 class LeaderView:
     """The part of the leader's state that metrics are computed from."""
 
-    board: Board
+    scheduler: SchedulerState
     statistics: JobRows
     now: Callable[[], TimeNs]
-    history_away: Callable[[], float] = field(default=lambda: 0.0)
+    history_unavailable_seconds: Callable[[], float] = field(default=lambda: 0.0)
 
     @property
-    def lag(self) -> float:
+    def lag_seconds(self) -> float:
         """How long (seconds) the oldest undecided fire is overdue."""
-        first = self.board.timeline.head()
+        first = self.scheduler.timeline.peek()
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
-    def counted(self) -> list[str]:
+    def exported_jobs(self) -> list[str]:
         """Return the names of all jobs except shadow jobs."""
-        return [name for name, job in self.board.jobs.items() if not job.shadow]
+        return [name for name, job in self.scheduler.jobs.items() if not job.shadow]
 
     def rows(self) -> list[JobRow]:
-        return self.statistics.rows(self.counted())
+        return self.statistics.rows(self.exported_jobs())
 
     def running(self) -> list[RunningRow]:
         """Return the executions in flight."""
-        runs = self.board.runs.dispatched()
+        runs = self.scheduler.runs.dispatched()
         return [RunningRow(run.job, run.id, run.fire, run.started) for run in runs]
 
 
@@ -138,19 +138,19 @@ class LeaderGauges(Collector):
     def collect(self) -> Iterable[Metric]:
         if (leader := self._leader()) is None:
             return
-        board = leader.board
-        waiting = sum(map(len, board.queue.by_job.values()))
+        scheduler = leader.scheduler
+        waiting = sum(map(len, scheduler.queue.by_job.values()))
         for name, help_text, value in (
-            ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag),
-            ("dkron_jobs", "Scheduled jobs.", len(leader.counted())),
-            ("dkron_queued_executions", "Retries that wait for their time.", len(board.runs.retries)),
-            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, board.runs.in_flight.values()))),
+            ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
+            ("dkron_jobs", "Scheduled jobs.", len(leader.exported_jobs())),
+            ("dkron_queued_executions", "Retries that wait for their time.", len(scheduler.runs.retries)),
+            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, scheduler.runs.in_flight.values()))),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
-            ("dkron_groups_in_store", "Runs not yet moved to the history.", len(board.runs)),
+            ("dkron_groups_in_store", "Runs not yet moved to the history.", len(scheduler.runs)),
             (
                 "dkron_history_away_seconds",
                 "How long the history has not been writable, 0 if it is.",
-                leader.history_away(),
+                leader.history_unavailable_seconds(),
             ),
         ):
             yield GaugeMetricFamily(name, help_text, value=value)
@@ -175,15 +175,15 @@ class ClusterGauges(Collector):
             state.add_metric((node.name, node.status.name.lower()), 1)
         yield state
         drained = {name: self._seconds_since(drain.value.since) for name, drain in self.mirror.drains.items()}
-        yield labelled("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
-        yield labelled(
+        yield labelled_gauge("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
+        yield labelled_gauge(
             "dkron_node_clock_offset_seconds",
             "How far the node's clock is ahead of the leader's; negative if it is behind.",
             "node",
             self.offsets(),
         )
         pause = self.mirror.pause
-        paused = 0.0 if pause is None or not pause.value.holds else self._seconds_since(pause.value.since)
+        paused = 0.0 if pause is None or not pause.value.is_active else self._seconds_since(pause.value.since)
         yield GaugeMetricFamily("dkron_paused_seconds", "How long all scheduling has been paused.", value=paused)
 
     def _seconds_since(self, at: TimeNs) -> float:
@@ -215,7 +215,7 @@ class CertificateGauge(Collector):
         self._seconds_left = seconds_left
 
     def collect(self) -> Iterable[Metric]:
-        yield labelled(
+        yield labelled_gauge(
             f"dkron_{self._port}_certificate_left_seconds",
             f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires.",
             "certificate",
@@ -223,7 +223,7 @@ class CertificateGauge(Collector):
         )
 
 
-def labelled(name: str, help_text: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
+def labelled_gauge(name: str, help_text: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
     """Return a gauge with one label."""
     gauge = GaugeMetricFamily(name, help_text, labels=(label,))
     for key, value in values.items():

@@ -14,7 +14,7 @@ from typing import Final, TypeAlias, TypeVar
 from fastdigest import TDigest
 
 from dkronpy import __version__
-from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary, JobStatistics, RunStatistics
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
@@ -24,25 +24,25 @@ log = logging.getLogger(__name__)
 # They are t-digests (Dunning and Ertl, "Computing extremely accurate quantiles using t-digests", 2019) of the library
 # fastdigest.
 
-CENTROIDS = 400
+MAX_CENTROIDS = 400
 """Enough to keep a quantile's rank within 1 % of the exact one, for any values in any order."""
-QUANTILES = (0.01, 0.1, 0.5, 0.9, 0.99)
+DEFAULT_QUANTILES = (0.01, 0.1, 0.5, 0.9, 0.99)
 
 
-def fold(digest: bytes, values: Sequence[float]) -> bytes:
+def add_to_digest(digest: bytes, values: Sequence[float]) -> bytes:
     """Add values to a digest; b"" is an empty one. Raises ValueError for an invalid digest."""
     tdigest = _decode_digest(digest)
     tdigest.batch_update(values)
     return zlib.compress(tdigest.to_bytes(), 1)
 
 
-def quantiles_of(digest: bytes, levels: Sequence[float]) -> tuple[float, ...]:
+def estimate_quantiles(digest: bytes, levels: Sequence[float]) -> tuple[float, ...]:
     """Return the values at these quantiles; () for an empty digest. Raises ValueError for an invalid one."""
     tdigest = _decode_digest(digest)
     return () if tdigest.is_empty() else tuple(tdigest.quantile_vec(levels))
 
 
-def quantiles_among(values: Sequence[float], levels: Sequence[float]) -> tuple[float, ...]:
+def exact_quantiles(values: Sequence[float], levels: Sequence[float]) -> tuple[float, ...]:
     """Return exact quantiles by linear interpolation; () if there are no values."""
     ordered = sorted(values)
     if not ordered:
@@ -58,7 +58,7 @@ def quantiles_among(values: Sequence[float], levels: Sequence[float]) -> tuple[f
 
 def _decode_digest(digest: bytes) -> TDigest:
     if not digest:
-        return TDigest(max_centroids=CENTROIDS)
+        return TDigest(max_centroids=MAX_CENTROIDS)
     try:
         return TDigest.from_bytes(zlib.decompress(digest))
     except (zlib.error, ValueError) as error:
@@ -74,7 +74,7 @@ _T = TypeVar("_T")
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 
-Values: TypeAlias = tuple[tuple[float, ...], tuple[float, ...]]
+QuantileValues: TypeAlias = tuple[tuple[float, ...], tuple[float, ...]]
 """Durations and latencies (seconds) at the quantiles; () if nothing was observed."""
 
 
@@ -85,9 +85,9 @@ class JobRow:
     job: str
     success: int
     failed: int
-    figures: Figures
-    last: RunMark | None
-    values: Values | None = None
+    statistics: RunStatistics
+    last: ExecutionSummary | None
+    values: QuantileValues | None = None
     """The quantiles, or None if they can be computed from the recent observations in the statistics."""
     missed: int | None = None
     """Missed runs; None if unknown."""
@@ -127,7 +127,7 @@ def _summary(points: _Points, total: DurationNs, count: int) -> _Samples:
 
 
 def _outcomes(row: JobRow) -> _Samples:
-    statistics = row.figures
+    statistics = row.statistics
     return [
         ("", ',outcome="success"', row.success),
         ("", ',outcome="failed"', row.failed - statistics.timed_out - statistics.killed - statistics.lost),
@@ -147,12 +147,12 @@ _JOB_METRICS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Sampl
     _Family(
         "dkron_run_duration_seconds", "dsari_run_duration_seconds", "summary", "From start to end of an execution."
     ):
-        lambda row, durations, _: _summary(durations, row.figures.run_time, row.figures.observed),
+        lambda row, durations, _: _summary(durations, row.statistics.run_time, row.statistics.observed),
     _Family(
         "dkron_run_latency_seconds", "dsari_run_latency_seconds", "summary",
         "From the time an execution was due to its start.",
     ):
-        lambda row, _, latencies: _summary(latencies, row.figures.latency, row.figures.observed),
+        lambda row, _, latencies: _summary(latencies, row.statistics.latency, row.statistics.observed),
     _Family("dkron_last_run_exit_code", "dsari_last_run_exit_code", "gauge", "Exit code of the last execution to end."):
         lambda row, *_: None if row.last is None else row.last.exit_code,
     _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When that execution was due."):
@@ -170,7 +170,7 @@ _JOB_METRICS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Sampl
     _Family("dkron_job_executions_failed_total", "", "counter", "Executions that ended otherwise, by Dkron's name."):
         lambda row, *_: row.failed,
     _Family("dkron_run_cpu_seconds_total", "", "counter", "Processor time of executions."):
-        lambda row, *_: row.figures.cpu / 1e9,
+        lambda row, *_: row.statistics.cpu / 1e9,
     _Family("dkron_last_run_max_memory_bytes", "", "gauge", "Peak memory of the last execution to end."):
         lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,
 }  # fmt: skip
@@ -189,20 +189,20 @@ _RUNNING_METRICS: Final[Mapping[_Family, Callable[[RunningRow], TimeNs | None]]]
 """Each metric of running executions, and the function that returns its time for one execution."""
 
 
-def stored_quantiles(record: JobFigures, quantiles: Sequence[float]) -> Values:
+def stored_quantiles(record: JobStatistics, quantiles: Sequence[float]) -> QuantileValues:
     """Return the quantiles from the digests in the history."""
     try:
-        return quantiles_of(record.durations, quantiles), quantiles_of(record.latencies, quantiles)
+        return estimate_quantiles(record.durations, quantiles), estimate_quantiles(record.latencies, quantiles)
     except ValueError as error:
         log.error("cannot read a job's quantiles from the history: %s", error, extra={"job": record.job})
         return (), ()
 
 
-class JobText:
+class JobMetricsRenderer:
     """Renders rows in Prometheus' text format, and with `dsari` a second time under dsari's names. A row's text is
     reused for as long as the same row object is passed."""
 
-    def __init__(self, quantiles: Sequence[float] = QUANTILES, *, dsari: bool = False) -> None:
+    def __init__(self, quantiles: Sequence[float] = DEFAULT_QUANTILES, *, dsari: bool = False) -> None:
         self.quantiles = tuple(quantiles)
         self.dsari = dsari
         self._metrics_by_naming = {
@@ -212,7 +212,7 @@ class JobText:
         self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         """By job: the row, the job's name in dsari, and the lines."""
 
-    def parts(self, rows: Collection[JobRow], running: Collection[RunningRow]) -> Iterator[str]:
+    def render(self, rows: Collection[JobRow], running: Collection[RunningRow]) -> Iterator[str]:
         """Yield the text in parts. Not thread-safe."""
         renamed = _dsari_names(rows) if self.dsari else {}
         written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
@@ -225,23 +225,23 @@ class JobText:
         columns = zip(*(texts for _, _, texts in written.values()), strict=True)
         for dsari, metrics in self._metrics_by_naming.items():
             for name, family, _ in metrics:
-                yield head(name, family.kind, family.help)
+                yield metric_header(name, family.kind, family.help)
                 yield from next(columns, ())
             names = renamed if dsari else {}
             for name, family, time_of in _with_names(_RUNNING_METRICS, dsari):
-                yield head(name, family.kind, family.help)
+                yield metric_header(name, family.kind, family.help)
                 for run in running:
                     if (at := time_of(run)) is not None:
                         yield f"{name}{{{_run_labels(run, names)}}} {at / 1e9!r}\n"
 
-    def about(self, seconds: float) -> str:
+    def render_exporter_metrics(self, seconds: float) -> str:
         """Return the metrics about the exporter itself."""
         names = [("dkron_time_seconds", "dkron_exporter_collect_seconds")]
         if self.dsari:
             names.append(("dsari_time", "dsari_exporter_collect_seconds"))
         parts = [
-            f"{head(now, 'gauge', 'Time of this server.')}{now} {time.time()!r}\n"
-            f"{head(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {seconds!r}\n"
+            f"{metric_header(now, 'gauge', 'Time of this server.')}{now} {time.time()!r}\n"
+            f"{metric_header(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {seconds!r}\n"
             for now, collecting in names
         ]
         if self.dsari:
@@ -252,7 +252,7 @@ class JobText:
         """Return the row's lines for each metric in `_metrics_by_naming`."""
         durations, latencies = (
             [*zip(self.quantiles, values, strict=False)]
-            for values in row.values or _recent_quantiles(row.figures, self.quantiles)
+            for values in row.values or _recent_quantiles(row.statistics, self.quantiles)
         )
         lines: list[str] = []
         for dsari, metrics in self._metrics_by_naming.items():
@@ -266,17 +266,17 @@ class JobText:
         return tuple(lines)
 
 
-def _recent_quantiles(statistics: Figures, quantiles: Sequence[float]) -> Values:
+def _recent_quantiles(statistics: RunStatistics, quantiles: Sequence[float]) -> QuantileValues:
     pairs = list(statistics.recent_after(0))
-    durations = quantiles_among([duration for duration, _ in pairs], quantiles)
-    return durations, quantiles_among([latency for _, latency in pairs], quantiles)
+    durations = exact_quantiles([duration for duration, _ in pairs], quantiles)
+    return durations, exact_quantiles([latency for _, latency in pairs], quantiles)
 
 
 def version_info(name: str) -> str:
-    return f'{head(name, "gauge", "Always 1.")}{name}{{version="{__version__}"}} 1\n'
+    return f'{metric_header(name, "gauge", "Always 1.")}{name}{{version="{__version__}"}} 1\n'
 
 
-def head(name: str, kind: str, help: str) -> str:
+def metric_header(name: str, kind: str, help: str) -> str:
     """Return the lines before a metric's samples."""
     return f"# HELP {name} {help}\n# TYPE {name} {kind}\n"
 

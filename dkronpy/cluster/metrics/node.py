@@ -10,30 +10,30 @@ from prometheus_client.process_collector import ProcessCollector
 
 from dkronpy import __version__
 from dkronpy.cluster.metrics.gauges import CheckResults, LeaderGauges, LeaderView
-from dkronpy.cluster.metrics.job_metrics import QUANTILES, JobText
+from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.planner.step import Step
 
-LATENESS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
-DURATION = (0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14400, 86400)
-COMMIT = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5)
+LATENESS_BUCKETS_SECONDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
+DURATION_BUCKETS_SECONDS = (0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14400, 86400)
+COMMIT_BUCKETS_SECONDS = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5)
 
 
 class Metrics:
     """One node's metrics."""
 
     def __init__(
-        self, quantiles: Sequence[float] = QUANTILES, *, dsari_names: bool = False, sinks: Sequence[Statsd] = ()
+        self, quantiles: Sequence[float] = DEFAULT_QUANTILES, *, dsari_names: bool = False, sinks: Sequence[Statsd] = ()
     ) -> None:
         self.sinks = sinks
         self.registry = registry = CollectorRegistry()
-        self.text = JobText(quantiles, dsari=dsari_names)
-        self.lead: LeaderView | None = None
+        self.job_renderer = JobMetricsRenderer(quantiles, dsari=dsari_names)
+        self.leader_view: LeaderView | None = None
         """Set while this node leads."""
-        self.checks = CheckResults(lambda: self.lead.board if self.lead is not None else None)
+        self.checks = CheckResults(lambda: self.leader_view.scheduler if self.leader_view is not None else None)
         ProcessCollector(registry=registry)
-        registry.register(LeaderGauges(lambda: self.lead))
+        registry.register(LeaderGauges(lambda: self.leader_view))
         registry.register(self.checks)
         gauge = partial(Gauge, registry=registry)
         histogram = partial(Histogram, registry=registry)
@@ -44,14 +44,18 @@ class Metrics:
             "dkron_clock_offset_seconds", "Largest difference between this server's clock and another server's."
         )
         self.lateness = histogram(
-            "dkron_lateness_seconds", "From a scheduled fire to the start of its first attempt.", buckets=LATENESS
+            "dkron_lateness_seconds",
+            "From a scheduled fire to the start of its first attempt.",
+            buckets=LATENESS_BUCKETS_SECONDS,
         )
         self.dispatch = histogram(
             "dkron_dispatch_seconds",
             "Lateness of runs, without the time that they waited for their turn or for a node.",
-            buckets=LATENESS,
+            buckets=LATENESS_BUCKETS_SECONDS,
         )
-        self.duration = histogram("dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION)
+        self.duration = histogram(
+            "dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION_BUCKETS_SECONDS
+        )
         self.fires = Counter(
             "dkron_fires",
             "Fires and triggers decided, by outcome and reason.",
@@ -59,7 +63,9 @@ class Metrics:
             registry=registry,
         )
         self.commit_seconds = histogram(
-            "dkron_store_commit_seconds", "How long the store took for the leader's commits.", buckets=COMMIT
+            "dkron_store_commit_seconds",
+            "How long the store took for the leader's commits.",
+            buckets=COMMIT_BUCKETS_SECONDS,
         )
         self.store_failing = gauge(
             "dkron_store_failing_seconds", "How long calls to the store have been failing, 0 if they succeed."
@@ -92,29 +98,31 @@ class Metrics:
             for event in events:
                 sink.count(event)
 
-    def reported(self, receiver: str, outcome: str) -> None:
+    def count_report(self, receiver: str, outcome: str) -> None:
         """Count a report that was `delivered` or `given_up`."""
         self._reports.labels(receiver, outcome).inc()
 
-    def notified(self, outcome: str) -> None:
+    def count_notification(self, outcome: str) -> None:
         """Count a notification that was `sent` or `given_up`."""
         self._notifications.labels(outcome).inc()
 
-    def stepped(self, step: Step) -> None:
+    def record_step(self, step: Step) -> None:
         """Count the scheduling decisions and the finished executions of a commit by the leader."""
         for execution in step.decided:
             if execution.reason == Reason.SHADOW:
                 continue
-            outcome = "run" if not execution.state.final else execution.state.value
+            outcome = "run" if not execution.state.is_final else execution.state.value
             self.fires.labels(outcome, execution.reason).inc(execution.count)
         for execution, report in step.results:
             if execution.check:
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
-            if execution.attempt and not execution.state.ran:  # decided as a run, but its node never got the dispatch
+            if (
+                execution.attempt and not execution.state.may_have_run
+            ):  # decided as a run, but its node never got the dispatch
                 self.fires.labels(execution.state.value, execution.reason).inc()
-            if execution.state.ran:
+            if execution.state.may_have_run:
                 for sink in self.sinks:
-                    sink.ended(execution)
+                    sink.record_execution(execution)
             if report is None or execution.started is None:
                 continue
             if execution.start_delay is not None:

@@ -15,20 +15,20 @@ from prometheus_client import CollectorRegistry
 
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import DurationNs
-from dkronpy.util.logs import FirstFailure
+from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import first_address
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
-PREFIX: Final = "dkron"
-DATAGRAM: Final = 1400
+METRIC_PREFIX: Final = "dkron"
+MAX_DATAGRAM_BYTES: Final = 1400
 """A datagram of this size fits into one Ethernet frame."""
-DELAY: Final = 0.1
+BATCH_DELAY_SECONDS: Final = 0.1
 """Seconds that a line waits for others, to share a datagram."""
-REPORT_INTERVAL: Final = 10.0
+REPORT_INTERVAL_SECONDS: Final = 10.0
 _MAX_QUEUED_DATAGRAMS: Final = 1000
 """Datagrams queue up while the name server is slow. Further ones are dropped."""
 _SANITIZE_TABLE: Final = str.maketrans(": |@#\n", "______")
@@ -41,20 +41,20 @@ class Statsd:
     def __init__(self, host: str, port: int, node: str, tags: Sequence[str] | None) -> None:
         self._sockets: dict[socket.AddressFamily, socket.socket] = {}
         self._address = (host, port)
-        self._sender = Threads("statsd")
+        self._sender = DaemonThreadPool("statsd")
         """Datagrams are sent from a thread, because each may need a DNS look-up."""
         self._node = node.translate(_SANITIZE_TABLE).replace(".", "_")
         self._tags = None if tags is None else [*tags, f"node:{node}"]
         self._lines: list[str] = []
         self._size = 0
         self._timer: asyncio.TimerHandle | None = None
-        self._failures = FirstFailure(log)
+        self._failures = FirstFailureLogger(log)
         self._reported_totals: dict[str, float] = {}
 
     def close(self) -> None:
         """Send the remaining lines, and close the socket."""
         self._send()
-        wait([self._sender.start(self._close_sockets)], timeout=1)
+        wait([self._sender.submit(self._close_sockets)], timeout=1)
 
     def _close_sockets(self) -> None:
         for opened in self._sockets.values():
@@ -74,7 +74,7 @@ class Statsd:
         # Plain statsd reads a gauge with a sign as a change of its value.
         self._add(f"{self._node}.{name}", text, "", before="0|g" if text.startswith("-") else "")
 
-    def ended(self, execution: Execution) -> None:
+    def record_execution(self, execution: Execution) -> None:
         """Count an execution whose end has been recorded."""
         self.count("grpc.execution_done")
         self.count(f"runs.{execution.state.value}", job=execution.job)
@@ -98,19 +98,19 @@ class Statsd:
 
     def _add(self, name: str, value: str, job: str, *, before: str = "") -> None:
         """Queue a value; `before` is another value of the metric that goes ahead of it in the same datagram."""
-        name = f"{PREFIX}.{name}".translate(_SANITIZE_TABLE)
+        name = f"{METRIC_PREFIX}.{name}".translate(_SANITIZE_TABLE)
         if self._tags is None:
             name = f"{name}.{job.translate(_SANITIZE_TABLE)}" if job else name
             line = f"{name}:{before}\n{name}:{value}" if before else f"{name}:{value}"
         else:
             tags = [*self._tags, f"job_name:{job}"] if job else self._tags
             line = f"{name}:{value}|#{','.join(tags)}"
-        if self._size + len(line) + 1 > DATAGRAM:
+        if self._size + len(line) + 1 > MAX_DATAGRAM_BYTES:
             self._send()
         self._lines.append(line)
         self._size += len(line) + 1
         if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(DELAY, self._send)
+            self._timer = asyncio.get_running_loop().call_later(BATCH_DELAY_SECONDS, self._send)
 
     def _send(self) -> None:
         if self._timer is not None:
@@ -119,8 +119,8 @@ class Statsd:
         lines = self._lines
         self._lines = []
         self._size = 0
-        if lines and self._sender.waiting < _MAX_QUEUED_DATAGRAMS:
-            self._sender.start(self._transmit, "\n".join(lines).encode())
+        if lines and self._sender.pending_calls < _MAX_QUEUED_DATAGRAMS:
+            self._sender.submit(self._transmit, "\n".join(lines).encode())
 
     def _transmit(self, datagram: bytes) -> None:
         try:
@@ -134,14 +134,14 @@ class Statsd:
             self._failures.succeeded()
 
 
-async def report(sinks: Iterable[Statsd], registry: CollectorRegistry) -> None:
+async def report_periodically(sinks: Iterable[Statsd], registry: CollectorRegistry) -> None:
     """Report the registry regularly, until cancelled."""
 
     def report_to_all() -> None:
         for sink in sinks:
             sink.report(registry)
 
-    await run_periodically(report_to_all, REPORT_INTERVAL, wait_first=True)
+    await run_periodically(report_to_all, REPORT_INTERVAL_SECONDS, wait_first=True)
 
 
 def _suffix(labels: Mapping[str, str]) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.store_id import StoreId, why_refuse
+from dkronpy.core.model.nodes.store_id import StoreId, leader_refusal_reason
 from dkronpy.runner.spool import replace_file
 
 log = logging.getLogger(__name__)
@@ -23,18 +23,18 @@ class ClusterFence:
         self._file = file
         self._members = members
         self._on_change = on_change
-        self.obeyed: StoreId | None = None
+        self.store_id: StoreId | None = None
 
     def load(self) -> None:
         if self._file.exists():
-            self.obeyed = StoreId.parse(self._file.read_text(errors="replace"))
+            self.store_id = StoreId.parse(self._file.read_text(errors="replace"))
 
     def admit(self, leader_store: StoreId) -> str | None:
         """Obey the leader of this store from now on, or return why the agent does not."""
-        if reason := why_refuse(self.obeyed, leader_store, self._members()):
+        if reason := leader_refusal_reason(self.store_id, leader_store, self._members()):
             return reason
-        if leader_store != self.obeyed:
-            self.obeyed = leader_store
+        if leader_store != self.store_id:
+            self.store_id = leader_store
             self._on_change()
             try:
                 replace_file(self._file, f"{leader_store}\n")

@@ -13,18 +13,18 @@ from pathlib import Path
 import msgspec
 
 from dkronpy.cluster.node.execution_report import ExecutionReport
-from dkronpy.cluster.node.limits import verdict
+from dkronpy.cluster.node.limits import check_limits
 from dkronpy.cluster.node.reporter import ExecutionReporter
-from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
-from dkronpy.core.model.nodes.order import Ended, Key, Order, Rejected
-from dkronpy.core.model.runs.common_cause import common_cause
+from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
+from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
+from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.options.executors import parse
+from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
-from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.values.units import TimeNs
-from dkronpy.runner.protocol import KNOWN, UNWRITABLE
-from dkronpy.runner.spool import note_line
+from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON
+from dkronpy.runner.spool import format_note
 
 log = logging.getLogger(__name__)
 
@@ -42,11 +42,11 @@ class DispatchQueue:
     _trigger_dir: Path | None
 
     def __post_init__(self) -> None:
-        self._checks: dict[Key, asyncio.Task[None]] = {}
+        self._checks: dict[ExecutionKey, asyncio.Task[None]] = {}
         """The dispatches that are being checked against the limits."""
-        self._queue: asyncio.Queue[Order] = asyncio.Queue()
+        self._queue: asyncio.Queue[Dispatch] = asyncio.Queue()
 
-    def add(self, dispatch: Order, limits: Limits) -> None:
+    def add(self, dispatch: Dispatch, limits: NodeLimits) -> None:
         """Queue a dispatch once the limits allow it. The check may be slow, so it runs as a task of its own."""
         if limits == NO_LIMITS:
             self._queue.put_nowait(dispatch)
@@ -61,7 +61,7 @@ class DispatchQueue:
         while not self._queue.empty():
             self._queue.get_nowait()
 
-    def kill_if_unchecked(self, key: Key) -> bool:
+    def kill_if_unchecked(self, key: ExecutionKey) -> bool:
         """Kill an execution whose limits are still being checked, and return whether there was one."""
         if key not in self._checks:
             return False
@@ -69,8 +69,8 @@ class DispatchQueue:
         self._fail(key, "killed on request", State.KILLED)
         return True
 
-    async def _check(self, dispatch: Order, limits: Limits) -> None:
-        reason = await verdict(dispatch, limits)
+    async def _check(self, dispatch: Dispatch, limits: NodeLimits) -> None:
+        reason = await check_limits(dispatch, limits)
         del self._checks[dispatch.key]
         if reason:
             self._fail(dispatch.key, f"node {self._node_name} refuses this run: its {reason}", refused=True)
@@ -86,7 +86,7 @@ class DispatchQueue:
             if not self._has_lease():
                 log.warning("can't start %d orders: the start lease has expired", len(dispatches))
                 for dispatch in dispatches:
-                    self._reporter.send(Rejected(dispatch.key, "the start lease has expired", again=True))
+                    self._reporter.send(DispatchRejected(dispatch.key, "the start lease has expired", again=True))
                 continue
             for dispatch in dispatches:
                 self._reporter.executions.setdefault(
@@ -96,34 +96,42 @@ class DispatchQueue:
                 [self._with_trigger_dir(dispatch) for dispatch in dispatches]
             )
             for key, reason in rejected.items():
-                if reason != KNOWN:
-                    self._fail(key, reason, unable=UNWRITABLE in reason)
+                if reason != ALREADY_STARTED_REASON:
+                    self._fail(key, reason, unable=UNWRITABLE_REASON in reason)
 
-    def _with_trigger_dir(self, dispatch: Order) -> Order:
+    def _with_trigger_dir(self, dispatch: Dispatch) -> Dispatch:
         """Add the node's directory for trigger files to the environment, if the execution has its own directory."""
         if self._trigger_dir is None or "run_dir" not in dispatch.config:
             return dispatch
         return msgspec.structs.replace(dispatch, env={"TRIGGER_DIR": str(self._trigger_dir), **dispatch.env})
 
     def _fail(
-        self, key: Key, reason: str, state: State = State.FAILED, *, refused: bool = False, unable: bool = False
+        self,
+        key: ExecutionKey,
+        reason: str,
+        state: State = State.FAILED,
+        *,
+        refused: bool = False,
+        unable: bool = False,
     ) -> None:
         """Report to the leader that an execution did not start. For `refused` and `unable`, see `ExecutionEnded`."""
         self._reporter.executions.pop(key, None)
         log.error("a run did not start: %s", reason, extra={"job": key[0]})
-        output = note_line(reason)
+        output = format_note(reason)
         digest = hashlib.sha256(output).hexdigest()
-        ended = Ended(key, state, None, self._now(), None, reason, len(output), digest, tail=output)
+        ended = ExecutionEnded(key, state, None, self._now(), None, reason, len(output), digest, tail=output)
         self._reporter.send(
-            msgspec.structs.replace(ended, refused=refused, unable=unable, cause=common_cause(output, self._node_name))
+            msgspec.structs.replace(
+                ended, refused=refused, unable=unable, cause=find_common_cause(output, self._node_name)
+            )
         )
 
 
-def _ends_with_agent(dispatch: Order) -> bool:
+def _ends_with_agent(dispatch: Dispatch) -> bool:
     if "kill_on_shutdown" not in dispatch.config:
         return False  # the usual case: saves parsing the configuration
     try:
-        config = parse(dispatch.executor, dispatch.config)
-    except ConfigError:
+        config = parse_executor_config(dispatch.executor, dispatch.config)
+    except ExecutorConfigError:
         return False  # the runner reports the error
     return not isinstance(config, HttpConfig) and config.kill_on_shutdown

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Key
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStatus
 from dkronpy.core.values.units import TimeNs
 
 
@@ -21,7 +21,7 @@ class ExecutionReport:
     stored: int = 0
     """How much output the history has."""
     started: TimeNs | None = None
-    ended: Ended | None = None
+    ended: ExecutionEnded | None = None
     result_stored: bool = False
     """Whether the history has the result."""
     ends_with_agent: bool = False
@@ -32,15 +32,15 @@ class ExecutionReport:
         return self.sent <= self.stored and self.sent < self.size
 
     @property
-    def complete(self) -> bool:
+    def is_fully_stored(self) -> bool:
         """Whether the history has everything, so that the spool may forget the execution."""
         return self.result_stored and self.ended is not None and self.stored >= self.size
 
-    def status(self, key: Key) -> ExecutionStatus:
+    def status(self, key: ExecutionKey) -> ExecutionStatus:
         """Return the status without the result, which is a message of its own."""
         return ExecutionStatus(key, None if self.ended else self.started, self.size)
 
-    def result(self) -> Ended:
+    def take_result(self) -> ExecutionEnded:
         """Return the result to send. It includes the tail of the output if that completes what was sent before."""
         ended = self.ended
         assert ended is not None, "the execution has ended"
@@ -50,6 +50,6 @@ class ExecutionReport:
         return without_tail(ended)
 
 
-def without_tail(ended: Ended) -> Ended:
+def without_tail(ended: ExecutionEnded) -> ExecutionEnded:
     """Return the result without output, which then has its own messages."""
     return msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")

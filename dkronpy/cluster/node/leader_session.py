@@ -5,25 +5,25 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from dkronpy.cluster.node.node import Node, StaleEpoch
+from dkronpy.cluster.node.node import Node, StaleEpochError
 from dkronpy.cluster.rpc import tls
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse
+from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, run_channel
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.core.model.nodes.order import Attach, Stale, ToLeader, ToNode
+from dkronpy.core.model.nodes.messages import Attach, AttachRejected, ToLeader, ToNode
 from dkronpy.core.model.nodes.store_id import StoreId
 
 log = logging.getLogger(__name__)
 
 PATH = "/lanes/work"
-GATHER = 0.025
+BATCH_DELAY_SECONDS = 0.025
 """How long a busy node's messages may wait, so that they can be sent together."""
-HEARTBEAT = 4.0
+HEARTBEAT_SECONDS = 4.0
 """Seconds between pings. The session ends when a ping isn't answered within half of that."""
 
 
-def handler(node: Node, keys: Keys, admit: Callable[[StoreId], str | None] = lambda _: None) -> tls.Handler:
+def handler(node: Node, keys: KeyProvider, admit: Callable[[StoreId], str | None] = lambda _: None) -> tls.Handler:
     """Return the handler for `PATH`. `admit` returns why the node does not obey the leader of a store, or None."""
-    return RpcEndpoint(PATH, ToNode, ToLeader | Stale, heartbeat_seconds=HEARTBEAT).channel_handler(
+    return RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, heartbeat_seconds=HEARTBEAT_SECONDS).channel_handler(
         node.name,
         keys,
         lambda channel: _serve(node, channel, admit),
@@ -31,7 +31,7 @@ def handler(node: Node, keys: Keys, admit: Callable[[StoreId], str | None] = lam
     )
 
 
-async def _serve(node: Node, channel: Channel[ToNode], admit: Callable[[StoreId], str | None]) -> None:
+async def _serve(node: Node, channel: RpcChannel[ToNode], admit: Callable[[StoreId], str | None]) -> None:
     session = ""
 
     def handle(message: ToNode) -> None:
@@ -39,19 +39,19 @@ async def _serve(node: Node, channel: Channel[ToNode], admit: Callable[[StoreId]
         if isinstance(message, Attach):
             session = message.session
             if message.store is not None and (refusal := admit(message.store)):
-                channel.send(Stale(0, refusal))  # the leader logs it
+                channel.send(AttachRejected(0, refusal))  # the leader logs it
                 return
             try:
                 node.attach(message, channel.send, channel.close)
-            except StaleEpoch as error:
+            except StaleEpochError as error:
                 log.warning("rejected a leader: %s", error)
-                channel.send(Stale(error.seen))  # the leader closes the channel
+                channel.send(AttachRejected(error.seen))  # the leader closes the channel
         elif not session:
             raise ChannelError("the first message of a session must be Attach")
         elif node.session == session:
             node.receive(message)
 
     try:
-        await converse(channel, handle, gather=GATHER)
+        await run_channel(channel, handle, batch_delay_seconds=BATCH_DELAY_SECONDS)
     finally:
         node.detach(session)

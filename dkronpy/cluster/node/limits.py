@@ -10,24 +10,24 @@ import pwd
 from collections.abc import Iterator
 from functools import lru_cache
 
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.model.nodes.order import Order
-from dkronpy.core.options.executors import parse as parse_config
-from dkronpy.core.options.options import ConfigError
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.options.executors import parse_executor_config
+from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.planner.placement.targeting import AUTOMATIC
-from dkronpy.runner.shell import arguments, given
-from dkronpy.runner.system.users import groups_of
-from dkronpy.util.threads import Threads
+from dkronpy.core.planner.placement.targeting import AUTOMATIC_VARIABLES
+from dkronpy.runner.shell import build_argv, merge_job_variables
+from dkronpy.runner.system.users import list_groups
+from dkronpy.util.threads import DaemonThreadPool
 
 
-def refusal(dispatch: Order, limits: Limits) -> str:
+def why_forbidden(dispatch: Dispatch, limits: NodeLimits) -> str:
     """Return why the limits forbid the dispatch, or an empty string. This looks up users, which may block."""
     if reason := limits.executor_refusal(dispatch.executor):
         return reason
     try:
-        config = parse_config(dispatch.executor, dispatch.config)
-    except ConfigError:
+        config = parse_executor_config(dispatch.executor, dispatch.config)
+    except ExecutorConfigError:
         return ""  # the runner says what is wrong, and starts nothing
     if not isinstance(config, ShellConfig):
         return ""
@@ -36,31 +36,31 @@ def refusal(dispatch: Order, limits: Limits) -> str:
     return "" if limits.commands is None else _why_command_forbidden(dispatch, config, limits)
 
 
-async def verdict(dispatch: Order, limits: Limits) -> str:
+async def check_limits(dispatch: Dispatch, limits: NodeLimits) -> str:
     """Run `why_forbidden` in a thread. Each user has their own threads, so a hanging look-up only delays that user's
     runs."""
     try:
-        return await _thread_for(dispatch.executor, dispatch.config.get("su", "")).run(refusal, dispatch, limits)
+        return await _thread_for(dispatch.executor, dispatch.config.get("su", "")).run(why_forbidden, dispatch, limits)
     except OSError as error:
         return f"limits can't be checked: {error.strerror}"
 
 
 @lru_cache(maxsize=1000)
-def _thread_for(_executor: str, _user: str) -> Threads:
-    return Threads("the user database")
+def _thread_for(_executor: str, _user: str) -> DaemonThreadPool:
+    return DaemonThreadPool("the user database")
 
 
-def refused_questions(limits: Limits) -> str:
+def why_migration_forbidden(limits: NodeLimits) -> str:
     """Return why the limits forbid migration requests, or an empty string. This looks up users, which may block.
 
     Such a request reads files and runs programs that the leader names. So it is only allowed if the leader could run
     any command as the agent's user anyway."""
     if limits.commands is not None:
         return "allow-commands limits what may run"
-    return refusal(Order("", 0, 1, "", "shell", {"command": "true"}), limits)
+    return why_forbidden(Dispatch("", 0, 1, "", "shell", {"command": "true"}), limits)
 
 
-def _why_user_forbidden(config: ShellConfig, limits: Limits) -> str:
+def _why_user_forbidden(config: ShellConfig, limits: NodeLimits) -> str:
     own_uid = os.geteuid()
     user = config.user or str(own_uid)
     try:
@@ -69,9 +69,9 @@ def _why_user_forbidden(config: ShellConfig, limits: Limits) -> str:
         entry, uid, name = None, (own_uid if user == str(own_uid) else None), user
     else:
         uid, name = entry.pw_uid, entry.pw_name
-    if reason := limits.user_refusal(name, own=uid == own_uid):
+    if reason := limits.user_refusal(name, is_agent_user=uid == own_uid):
         return reason
-    if config.group and _group_id(config.group) not in (groups_of(name, entry.pw_gid) if entry else [os.getegid()]):
+    if config.group and _group_id(config.group) not in (list_groups(name, entry.pw_gid) if entry else [os.getegid()]):
         return f"allow-su does not let {name} have the group {config.group}, of which it is no member"
     return ""
 
@@ -83,23 +83,24 @@ def _group_id(name: str) -> int | None:
         return None
 
 
-def _why_command_forbidden(dispatch: Order, config: ShellConfig, limits: Limits) -> str:
-    argv = arguments(config, dispatch)
+def _why_command_forbidden(dispatch: Dispatch, config: ShellConfig, limits: NodeLimits) -> str:
+    argv = build_argv(config, dispatch)
     if reason := limits.command_refusal(argv):
         return reason
     variables = list(_variables(dispatch, config))
     forbidden_by_entry = [
-        [name for name, value in variables if not entry.lets_set(name, value)] for entry in limits.entries_for(argv)
+        [name for name, value in variables if not entry.allows_variable(name, value)]
+        for entry in limits.entries_for(argv)
     ]
     # Several entries may allow the command. One that also allows all of the variables is enough.
     fewest = min(forbidden_by_entry, key=len)
     return f"allow-commands does not let this command have {', '.join(fewest)}" if fewest else ""
 
 
-def _variables(dispatch: Order, config: ShellConfig) -> Iterator[tuple[str, str]]:
+def _variables(dispatch: Dispatch, config: ShellConfig) -> Iterator[tuple[str, str]]:
     """Yield the variables that users have set. PWD is the working directory, in which many programs read files."""
-    for name, value in given(config, dispatch).items():
-        if name not in AUTOMATIC:
+    for name, value in merge_job_variables(config, dispatch).items():
+        if name not in AUTOMATIC_VARIABLES:
             yield name, os.path.normpath(value) if name == "PWD" else value
     if config.cwd:
         yield "PWD", os.path.normpath(config.cwd)

@@ -14,36 +14,36 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
-from dkronpy.cluster.node.answering import Answering
 from dkronpy.cluster.node.dispatch_queue import DispatchQueue
-from dkronpy.cluster.node.recent_deaths import RecentDeaths
+from dkronpy.cluster.node.migration_requests import MigrationRequestHandler
+from dkronpy.cluster.node.recent_deaths import RecentRunnerDeaths
 from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.model.nodes.order import (
-    START_LEASE,
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.messages import (
+    START_LEASE_NS,
     Attach,
+    DispatchBatch,
+    DispatchRejected,
     ExecutionStatus,
     Inventory,
-    Kill,
+    KillExecution,
     LeaseGrant,
     LeaseRequest,
-    Orders,
+    MigrationRequestPart,
     OutputStored,
-    QuestionPart,
-    Rejected,
     ResultsStored,
     ToLeader,
     ToNode,
 )
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.units import TimeNs
-from dkronpy.runner.deaths import recorded_cause
+from dkronpy.runner.crash_report import read_cause
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.spool import replace_file
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ FIRST_RECONNECT_DELAY_SECONDS = 0.2
 MAX_RECONNECT_DELAY_SECONDS = 5.0
 
 
-class StaleEpoch(Exception):
+class StaleEpochError(Exception):
     """A leader tried to attach with a lower epoch than the highest this node has `seen`."""
 
     def __init__(self, message: str, seen: int) -> None:
@@ -71,7 +71,7 @@ class Node:
         now: Callable[[], TimeNs],
         monotonic: Callable[[], TimeNs],
         trigger_dir: Path | None = None,
-        limits: Callable[[], Limits] = Limits,
+        limits: Callable[[], NodeLimits] = NodeLimits,
     ) -> None:
         self.name = name
         self._spool_dir = spool_dir
@@ -90,10 +90,10 @@ class Node:
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir)
         self._runner_lost = asyncio.Event()
         self._runner_error = ""
-        self.deaths = RecentDeaths(monotonic)
+        self.deaths = RecentRunnerDeaths(monotonic)
         self._session_error = ""
-        self._executors: tuple[Description, ...] = ()
-        self._migration_requests = Answering(self._send, limits, self._has_lease)
+        self._executors: tuple[PluginDescription, ...] = ()
+        self._migration_requests = MigrationRequestHandler(self._send, limits, self._has_lease)
 
     @property
     def spool(self) -> str:
@@ -122,7 +122,7 @@ class Node:
             self._epoch = int(self._epoch_file.read_text()) if self._epoch_file.exists() else 0
         except ValueError:
             raise RunnerError(f"{self._epoch_file} is damaged: delete it") from None
-        if cause := recorded_cause(self._spool_dir):  # a runner died while no agent ran
+        if cause := read_cause(self._spool_dir):  # a runner died while no agent ran
             self._runner_died(cause)
         await self._connect()
 
@@ -133,7 +133,7 @@ class Node:
     async def _connect(self) -> None:
         self._runner_lost.clear()
         self._runner = await RunnerClient.connect(self._spool_dir, self._reporter.on_event, self._runner_lost.set)
-        self._reporter.load(self._runner.known)
+        self._reporter.load(self._runner.initial_executions)
 
     async def run(self) -> None:
         """Start dispatches and acknowledge stored executions until cancelled. Replace the runner whenever it is
@@ -142,7 +142,9 @@ class Node:
             async with asyncio.TaskGroup() as group:
                 parts = (self._dispatches.run, self._reporter.send_acks, self._request_leases)
                 tasks = [
-                    needed(group, self._until_runner_lost(part), part.__qualname__, asked=self._runner_lost.is_set)
+                    start_critical_task(
+                        group, self._until_runner_lost(part), part.__qualname__, may_end=self._runner_lost.is_set
+                    )
                     for part in parts
                 ]
                 await self._runner_lost.wait()
@@ -196,7 +198,7 @@ class Node:
 
     # ---- the session with the leader
 
-    def describe(self, executors: Sequence[Description]) -> None:
+    def set_executors(self, executors: Sequence[PluginDescription]) -> None:
         """Set the executors that plug-ins on this node provide. A change restarts the session, to send a new
         inventory."""
         if self._executors != (described := tuple(executors)):
@@ -207,7 +209,7 @@ class Node:
         """Replace the current session. Dispatches of the old session that have not started yet never will. `on_end` is
         called when the new session ends. Raises StaleEpochError, or OSError if the epoch can't be saved."""
         if message.epoch < self._epoch:
-            raise StaleEpoch(
+            raise StaleEpochError(
                 f"node {self.name} has seen epoch {self._epoch}, but {message.leader} leads epoch {message.epoch}",
                 self._epoch,
             )
@@ -237,7 +239,7 @@ class Node:
         self._send_to_leader = self._on_session_end = None
         self._lease_end = 0
         self._dispatches.clear()
-        self._migration_requests.drop()
+        self._migration_requests.cancel_all()
         if on_end is not None:
             on_end()
 
@@ -253,7 +255,7 @@ class Node:
                 takes_questions=True,
                 fault=self._runner_error,
                 knows_later_options=True,
-                limits=self._limits().announced(),
+                limits=self._limits().for_announcement(),
             )
         )
         self._reporter.resend_output()
@@ -277,16 +279,16 @@ class Node:
         match message:
             case LeaseGrant(at):
                 # The lease counts from the time of the request, so a delayed grant can't extend it.
-                self._lease_end = max(self._lease_end, at + START_LEASE)
-            case Orders(spool, dispatches):
+                self._lease_end = max(self._lease_end, at + START_LEASE_NS)
+            case DispatchBatch(spool, dispatches):
                 for dispatch in dispatches:
                     if spool != self.spool:
-                        self._send(Rejected(dispatch.key, "the order is for another spool"))
+                        self._send(DispatchRejected(dispatch.key, "the order is for another spool"))
                     elif dispatch.key in self._executions:
                         self._reporter.report_again(dispatch.key)
                     else:
                         self._dispatches.add(dispatch, self._limits())
-            case Kill(key, force):
+            case KillExecution(key, force):
                 if not self._dispatches.kill_if_unchecked(key) and key in self._executions:
                     task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
                     task.add_done_callback(_log_failure)
@@ -294,7 +296,7 @@ class Node:
                 self._reporter.on_output_stored(key, offset)
             case ResultsStored(keys):
                 self._reporter.on_results_stored(keys)
-            case QuestionPart():
+            case MigrationRequestPart():
                 self._migration_requests.receive(message)
             case Attach():
                 raise ValueError("call attach() to start a session")

@@ -7,12 +7,12 @@ from typing import Final
 
 from dkronpy.core.values.units import MINUTE, TimeNs
 
-REMEMBERED_MINUTES: Final = 10
-UNHEALTHY_FROM: Final = 3
+RETENTION_MINUTES: Final = 10
+MIN_DEATHS_FOR_FAULT: Final = 3
 """A runner is replaced at once, so the node only counts as unhealthy after this many recent deaths."""
 
 
-class RecentDeaths:
+class RecentRunnerDeaths:
     def __init__(self, monotonic: Callable[[], TimeNs]) -> None:
         self._monotonic = monotonic
         self._times: list[TimeNs] = []
@@ -28,10 +28,10 @@ class RecentDeaths:
 
     def faults(self) -> list[str]:
         """Describe the recent deaths if there are so many that the node is unhealthy."""
-        return [self._message("keeps dying")] if len(self._recent()) >= UNHEALTHY_FROM else []
+        return [self._message("keeps dying")] if len(self._recent()) >= MIN_DEATHS_FOR_FAULT else []
 
     def _recent(self) -> list[TimeNs]:
-        since = self._monotonic() - REMEMBERED_MINUTES * MINUTE
+        since = self._monotonic() - RETENTION_MINUTES * MINUTE
         return [time for time in self._times if time > since]
 
     def _message(self, verb: str) -> str:

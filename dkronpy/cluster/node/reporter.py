@@ -11,7 +11,15 @@ from contextlib import suppress
 
 from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, OutputPart, Started, ToLeader
+from dkronpy.core.model.nodes.messages import (
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    ExecutionStatus,
+    OutputGrew,
+    OutputPart,
+    ToLeader,
+)
 
 OUTPUT_PART_BYTES = 256_000
 """An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""
@@ -35,16 +43,16 @@ class ExecutionReporter:
         self.send = send
         self.runner = runner
         self._has_session = has_session
-        self.executions: dict[Key, ExecutionReport] = {}
-        self._parts_in_flight: set[Key] = set()
-        self._output_queue: dict[Key, None] = {}
+        self.executions: dict[ExecutionKey, ExecutionReport] = {}
+        self._parts_in_flight: set[ExecutionKey] = set()
+        self._output_queue: dict[ExecutionKey, None] = {}
         """The executions that wait to send their next part, as an ordered set."""
-        self._backlog: dict[Key, None] = {}
-        self._backlog_in_flight: dict[Key, int] = {}
+        self._backlog: dict[ExecutionKey, None] = {}
+        self._backlog_in_flight: dict[ExecutionKey, int] = {}
         """The size of each result of the backlog that was sent, but is not stored yet."""
         self._backlog_bytes_in_flight = 0
         self._backlog_output_budget = 0
-        self._acks: set[Key] = set()
+        self._acks: set[ExecutionKey] = set()
         self._wake_acks = asyncio.Event()
 
     def load(self, statuses: Sequence[ExecutionStatus]) -> None:
@@ -81,37 +89,37 @@ class ExecutionReporter:
             execution = self.executions.get(key)
             if execution is None or execution.ended is None:
                 continue
-            result = execution.result() if self._backlog_output_budget > 0 else without_tail(execution.ended)
+            result = execution.take_result() if self._backlog_output_budget > 0 else without_tail(execution.ended)
             self._backlog_output_budget -= len(result.tail)
             self._backlog_in_flight[key] = _RESULT_OVERHEAD_BYTES + len(result.tail) + len(result.data)
             self._backlog_bytes_in_flight += self._backlog_in_flight[key]
             self.send(result)
 
-    def report_again(self, key: Key) -> None:
+    def report_again(self, key: ExecutionKey) -> None:
         """Answer a dispatch of an execution that already exists here. That happens after the store was restored from
         older data, and the leader has then ignored the earlier reports."""
         execution = self.executions[key]
         if execution.ended is not None:
             self.send(execution.ended)
         elif execution.started is not None:
-            self.send(Started(key, execution.started))
+            self.send(ExecutionStarted(key, execution.started))
 
-    def on_event(self, event: Started | Grown | Ended) -> None:
+    def on_event(self, event: ExecutionStarted | OutputGrew | ExecutionEnded) -> None:
         execution = self.executions.setdefault(event.key, ExecutionReport())
         match event:
-            case Started(_, at):
+            case ExecutionStarted(_, at):
                 execution.started = at
                 self.send(event)
-            case Grown(key, size):
+            case OutputGrew(key, size):
                 execution.size = max(execution.size, size)
                 self._send_output(key, execution)
-            case Ended(key):
+            case ExecutionEnded(key):
                 execution.ended = event
                 execution.size = event.size
-                self.send(execution.result())
+                self.send(execution.take_result())
                 self._send_output(key, execution)
 
-    def _send_output(self, key: Key, execution: ExecutionReport) -> None:
+    def _send_output(self, key: ExecutionKey, execution: ExecutionReport) -> None:
         """Send the next part of the output, if the previous one is stored."""
         if not self._has_session() or not execution.can_send:
             return
@@ -128,7 +136,7 @@ class ExecutionReporter:
             execution.sent = execution.stored = execution.size
             self._acknowledge(key, execution)
 
-    def on_output_stored(self, key: Key, offset: int) -> None:
+    def on_output_stored(self, key: ExecutionKey, offset: int) -> None:
         self._parts_in_flight.discard(key)
         if (execution := self.executions.get(key)) is not None:
             execution.stored = max(execution.stored, offset)
@@ -141,7 +149,7 @@ class ExecutionReporter:
             if (execution := self.executions.get(next_key)) is not None:
                 self._send_output(next_key, execution)
 
-    def on_results_stored(self, keys: Sequence[Key]) -> None:
+    def on_results_stored(self, keys: Sequence[ExecutionKey]) -> None:
         for key in keys:
             self._backlog_bytes_in_flight -= self._backlog_in_flight.pop(key, 0)
             execution = self.executions.get(key)
@@ -150,9 +158,9 @@ class ExecutionReporter:
                 self._acknowledge(key, execution)
         self._send_backlog()
 
-    def _acknowledge(self, key: Key, execution: ExecutionReport) -> None:
+    def _acknowledge(self, key: ExecutionKey, execution: ExecutionReport) -> None:
         """Acknowledge an execution to the runner, once the history has its result and all its output."""
-        if execution.complete:
+        if execution.is_fully_stored:
             del self.executions[key]
             self._acks.add(key)
             self._wake_acks.set()

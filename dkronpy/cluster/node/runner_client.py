@@ -12,21 +12,28 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.runner.child import ROOT, module_command
-from dkronpy.runner.deaths import describe_exit, record_cause, recorded_cause
-from dkronpy.runner.protocol import TOLD_TO_END, Connection, RunnerError
-from dkronpy.runner.shell import inherited
-from dkronpy.runner.slots import Slot
+from dkronpy.core.model.nodes.messages import (
+    Dispatch,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    ExecutionStatus,
+    OutputGrew,
+)
+from dkronpy.runner.child import PACKAGE_ROOT, module_command
+from dkronpy.runner.crash_report import describe_exit, read_cause, record_cause
+from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection, RunnerError
+from dkronpy.runner.shell import strip_own_settings
+from dkronpy.runner.slots import RunnerSlot
 from dkronpy.runner.spool import output_directory, read_output, spool_name
-from dkronpy.runner.system.rights import passed_on
+from dkronpy.runner.system.capabilities import enable_inheritance
 from dkronpy.runner.system.watch import ProcessWatch
 
 _MAX_CONNECT_ATTEMPTS: Final = 20
 _RETRY_DELAY_SECONDS: Final = 0.1
-ENDED_WITHIN = 2.0
+EXIT_TIMEOUT_SECONDS = 2.0
 """How long to wait for a runner's process to end after its connection has closed."""
-REAPED_WITHIN = 0.25
+EXIT_CODE_TIMEOUT_SECONDS = 0.25
 """How long to wait for the exit code after that. This delays the start of the next runner."""
 
 
@@ -42,25 +49,27 @@ class RunnerClient:
     def __init__(
         self,
         spool_dir: Path,
-        own: Connection,
-        earlier: Sequence[Connection],
-        on_event: Callable[[Started | Grown | Ended], None],
+        own: RunnerConnection,
+        earlier: Sequence[RunnerConnection],
+        on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
         on_lost: Callable[[], None],
     ) -> None:
-        self.spool = own.spool
+        self.spool = own.spool_id
         """The spool's id."""
         self.pid = own.pid
         """The process of the agent's own runner."""
-        self.known: tuple[ExecutionStatus, ...] = tuple(status for runner in (own, *earlier) for status in runner.known)
+        self.initial_executions: tuple[ExecutionStatus, ...] = tuple(
+            status for runner in (own, *earlier) for status in runner.initial_executions
+        )
         """The unacknowledged executions when the connection was made."""
         self._spool_dir = spool_dir
         self._own = own
-        self._earlier = {runner: {status.key for status in runner.known} for runner in earlier}
+        self._earlier = {runner: {status.key for status in runner.initial_executions} for runner in earlier}
         self._on_event = on_event
         self._on_lost = on_lost
-        self._disconnected: Connection | None = None
+        self._disconnected: RunnerConnection | None = None
         """The runner whose disconnection has caused the call of `on_lost`."""
-        self._watches: dict[Connection, ProcessWatch] = {}
+        self._watches: dict[RunnerConnection, ProcessWatch] = {}
         for runner in (own, *earlier):
             with suppress(ProcessLookupError):  # it has just ended, or is in another container
                 self._watches[runner] = ProcessWatch(runner.pid)
@@ -68,15 +77,18 @@ class RunnerClient:
 
     @classmethod
     async def connect(
-        cls, spool_dir: Path, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]
+        cls,
+        spool_dir: Path,
+        on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
+        on_lost: Callable[[], None],
     ) -> RunnerClient:
         """Start a runner, and connect to it and to the runners of earlier agents. Raises RunnerError."""
         for _ in range(_MAX_CONNECT_ATTEMPTS):
             names = await asyncio.to_thread(_start_runner, spool_dir)
-            runners: list[Connection] = []
+            runners: list[RunnerConnection] = []
             try:
                 for name in names:
-                    runners.append(await Connection.open(Slot(spool_dir, name)))  # noqa: PERF401
+                    runners.append(await RunnerConnection.open(RunnerSlot(spool_dir, name)))  # noqa: PERF401
             except OSError:  # a runner has just ended; the next one that starts takes over from it
                 for runner in runners:
                     runner.close()
@@ -85,24 +97,24 @@ class RunnerClient:
                 return cls(spool_dir, runners[0], runners[1:], on_event, on_lost)
         raise RunnerError(f"the runners of {spool_dir} keep disconnecting: see {spool_dir / 'runner.log'}")
 
-    async def start(self, dispatches: Sequence[Order]) -> dict[Key, str]:
+    async def start(self, dispatches: Sequence[Dispatch]) -> dict[ExecutionKey, str]:
         """Start executions. Once the dispatches are on disk, return the reason for each one that was rejected.
 
         Raises ValueError if the dispatches are too large for a message. After ConnectionError, it is unknown which of
         them the runner has accepted."""
         rejected = await self._own.start(dispatches)
-        if TOLD_TO_END in rejected.values():
+        if SHUTTING_DOWN_REASON in rejected.values():
             self._disconnect_all()
-            raise ConnectionResetError(TOLD_TO_END)
+            raise ConnectionResetError(SHUTTING_DOWN_REASON)
         return rejected
 
-    async def kill(self, key: Key, *, force: bool = False) -> bool:
+    async def kill(self, key: ExecutionKey, *, force: bool = False) -> bool:
         """End an execution, and return whether it was running. `force` skips the grace period. Raises
         ConnectionError."""
         runner = next((runner for runner, keys in self._earlier.items() if key in keys), self._own)
         return await runner.kill(key, force=force)
 
-    async def ack(self, keys: Sequence[Key]) -> None:
+    async def ack(self, keys: Sequence[ExecutionKey]) -> None:
         """Acknowledge executions, so that the runners delete their output. They never start again.
 
         Raises ConnectionError.
@@ -116,7 +128,7 @@ class RunnerClient:
                     await runner.ack(list(theirs))
         await self._own.ack(list(remaining))
 
-    def read(self, key: Key, offset: int, limit: int) -> tuple[int, bytes]:
+    def read(self, key: ExecutionKey, offset: int, limit: int) -> tuple[int, bytes]:
         """Read at most `limit` bytes of an execution's output from `offset`, see `read_output`.
 
         If there are none although an ended execution has more output, the spool couldn't keep the rest.
@@ -129,18 +141,18 @@ class RunnerClient:
         runner = self._disconnected
         if runner is None or not os.path.exists(runner.slot.socket):  # noqa: ASYNC240
             return ""
-        if cause := recorded_cause(self._spool_dir):
+        if cause := read_cause(self._spool_dir):
             return cause
         code = None
         if (watch := self._watches.get(runner)) is not None:
             ended = asyncio.Event()
             watch.on_end(ended.set)
             try:
-                await asyncio.wait_for(ended.wait(), ENDED_WITHIN)
+                await asyncio.wait_for(ended.wait(), EXIT_TIMEOUT_SECONDS)
             except TimeoutError:
                 return ""
-            code = watch.failure_code() or await watch.exit_code(REAPED_WITHIN)
-        if not (cause := recorded_cause(self._spool_dir)):
+            code = watch.read_zombie_exit_code() or await watch.exit_code(EXIT_CODE_TIMEOUT_SECONDS)
+        if not (cause := read_cause(self._spool_dir)):
             record_cause(self._spool_dir, cause := describe_exit(code))
         return cause
 
@@ -156,11 +168,11 @@ class RunnerClient:
         for runner in list(self._earlier):
             runner.listen(self._on_event, lambda runner=runner: self._on_earlier_runner_gone(runner))
 
-    def _on_earlier_runner_gone(self, runner: Connection) -> None:
+    def _on_earlier_runner_gone(self, runner: RunnerConnection) -> None:
         if self._earlier.pop(runner):
             self._disconnect_all(runner)
 
-    def _disconnect_all(self, disconnected: Connection | None = None) -> None:
+    def _disconnect_all(self, disconnected: RunnerConnection | None = None) -> None:
         self._disconnected = self._disconnected or disconnected
         on_lost, self._on_lost = self._on_lost, _ignore
         for runner in (self._own, *self._earlier):
@@ -171,11 +183,11 @@ class RunnerClient:
 def _start_runner(spool: Path) -> list[str]:
     """Start a runner with this process's user, limits and environment, and wait until it is ready. Return the name of
     its slot in the spool, followed by the slots of earlier runners that still have executions. Raises RunnerError."""
-    with passed_on():
+    with enable_inheritance():
         process = subprocess.run(
             module_command("dkronpy.runner", "--spool", str(spool.absolute())),
-            cwd=ROOT,
-            env=inherited(os.environ),
+            cwd=PACKAGE_ROOT,
+            env=strip_own_settings(os.environ),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             start_new_session=True,

@@ -1,7 +1,7 @@
 """Detects that this server's etcd has stalled, has diverged from its peers, or can't elect a leader with them.
 
 Raft assumes that no member forgets what it has acknowledged. After disks were restored from older copies, members can
-agree on the length of their log but not on its content, and etcd does not notice. `member.py` runs these checks."""
+agree on the length of their log but not on its content, and etcd does not notice. `member_supervisor.py` runs these checks."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ import logging
 import time
 from typing import Final
 
-from dkronpy.cluster.replication import advice, rules
-from dkronpy.cluster.replication.etcd.process import LOADED_PER_SECOND
-from dkronpy.cluster.replication.situation import TICK, Situation
-from dkronpy.cluster.replication.survey import LOOKING, Compare, Fingerprint
+from dkronpy.cluster.replication import diagnostics, rules
+from dkronpy.cluster.replication.context import POLL_INTERVAL_SECONDS, ReplicationContext
+from dkronpy.cluster.replication.etcd.process import LOAD_BYTES_PER_SECOND
+from dkronpy.cluster.replication.peer_probe import STATUS_TIMEOUT_SECONDS, FingerprintRequest, FingerprintResponse
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.store.contract import Unavailable
-from dkronpy.util.net.sockets import why_unreachable
+from dkronpy.storage.store.contract import StoreUnavailableError
+from dkronpy.util.net.sockets import probe_connection
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
-STUCK_SECONDS: Final = 15.0
+MAX_STALL_SECONDS: Final = 15.0
 """How long a member with a small store may make no progress."""
-DEADLOCK_SECONDS: Final = 20.0
+MAX_ELECTION_SECONDS: Final = 20.0
 """How long members with a small store may take to elect a leader."""
-_MAX_COUNTED_GAP_SECONDS: Final = 3 * TICK
+_MAX_COUNTED_GAP_SECONDS: Final = 3 * POLL_INTERVAL_SECONDS
 """A longer gap between two checks means that the machine was frozen, and could not make progress."""
 
 
-async def fingerprint(context: Situation, revision: int) -> str:
+async def compute_fingerprint(context: ReplicationContext, revision: int) -> str:
     """Return a digest that identifies this member's records at a revision. Raises StoreError.
 
     Two records of the scheduling leader are enough. The epoch record has the time of the leader's claim. The lease is
@@ -38,32 +38,38 @@ async def fingerprint(context: Situation, revision: int) -> str:
     return await context.etcd.client.fingerprint([keys.epoch(), keys.lease()], revision)
 
 
-async def compare(context: Situation) -> None:
+async def compare_with_peers(context: ReplicationContext) -> None:
     """Record in the context which peers have different records, and when this member was last up to date."""
     differing = await _find_differing_peers(context)
     if differing:  # a slow member may have compacted the revision before it was asked
         differing &= await _find_differing_peers(context)
-    context.differs = tuple(sorted(differing))
+    context.differing_peers = tuple(sorted(differing))
 
 
-async def keep_comparing(context: Situation) -> None:
+async def compare_periodically(context: ReplicationContext) -> None:
     async def attempt() -> None:
         try:
-            await compare(context)
-        except Unavailable as error:  # The member's lag grows meanwhile, which the health check reports.
+            await compare_with_peers(context)
+        except StoreUnavailableError as error:  # The member's lag grows meanwhile, which the health check reports.
             log.debug("can't compare etcd with the other members: %s", error)
 
-    await run_periodically(attempt, rules.COMPARISON_SECONDS, wait_first=True, only_if=lambda: context.quorum)
+    await run_periodically(
+        attempt, rules.COMPARISON_INTERVAL_SECONDS, wait_first=True, only_if=lambda: context.has_quorum
+    )
 
 
-async def _find_differing_peers(context: Situation) -> set[str]:
+async def _find_differing_peers(context: ReplicationContext) -> set[str]:
     started_at = time.monotonic()
-    revision = await context.etcd.client.agreed_revision()
-    context.caught_up = started_at
-    own = await fingerprint(context, revision)
-    names = [peer.name for peer in context.fellows if peer.quorum]
-    replies = await asyncio.gather(*(context.survey.ask(name, Compare(revision), LOOKING) for name in names))
-    digests = {name: reply.digest for name, reply in zip(names, replies, strict=True) if isinstance(reply, Fingerprint)}
+    revision = await context.etcd.client.linearizable_revision()
+    context.caught_up_at = started_at
+    own = await compute_fingerprint(context, revision)
+    names = [peer.name for peer in context.peers if peer.has_quorum]
+    replies = await asyncio.gather(
+        *(context.probe.request(name, FingerprintRequest(revision), STATUS_TIMEOUT_SECONDS) for name in names)
+    )
+    digests = {
+        name: reply.digest for name, reply in zip(names, replies, strict=True) if isinstance(reply, FingerprintResponse)
+    }
     return {name for name, digest in digests.items() if digest != own}
 
 
@@ -84,14 +90,14 @@ class _Stopwatch:
         self._seconds = 0.0
 
 
-class Standstill:
+class StallDetector:
     """Detects an etcd that will never follow its peers again.
 
     If the disks of a quorum were restored from older copies, this member has committed entries that the quorum lacks.
     It then rejects the quorum's entries forever. It reports no error and answers no reads, so its records can't be
     compared."""
 
-    def __init__(self, context: Situation) -> None:
+    def __init__(self, context: ReplicationContext) -> None:
         self._context = context
         self._revision: int | None = None
         self._stopwatch = _Stopwatch()
@@ -100,29 +106,29 @@ class Standstill:
         """Return why this member has to copy its peers' records, or None. Call this after each probe of the peers.
         Raises OSError."""
         context = self._context
-        revision = None if context.state is None else context.state.revision
-        behind = context.etcd.process.running and rules.is_left_behind(
-            context.me, context.survey.others, context.membership
+        revision = None if context.etcd_state is None else context.etcd_state.revision
+        behind = context.etcd.process.is_running and rules.is_left_behind(
+            context.me, context.probe.others, context.membership
         )
         seconds = self._stopwatch.count(holds=behind and revision == self._revision)
         self._revision = revision
-        size_by_url = {peer.url: peer.etcd.size for peer in context.fellows if peer.etcd is not None and peer.quorum}
+        size_by_url = {peer.url: peer.etcd.size for peer in context.peers if peer.etcd is not None and peer.has_quorum}
         # A member's revision also stands still while it receives a snapshot, which takes longer for a large store.
-        if seconds < STUCK_SECONDS + max(size_by_url.values(), default=0) / LOADED_PER_SECOND:
+        if seconds < MAX_STALL_SECONDS + max(size_by_url.values(), default=0) / LOAD_BYTES_PER_SECOND:
             return None
-        if context.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, size_by_url))):
+        if context.etcd.process.is_disk_full() or any(await asyncio.gather(*map(probe_connection, size_by_url))):
             self._stopwatch.reset()  # a new copy would not help
             return None
         return "its etcd reaches the others but does not follow them, probably because a disk has gone back in time"
 
 
-class Deadlock:
+class ElectionDeadlockDetector:
     """Detects members that form a quorum and reach each other, but will never elect a leader.
 
     etcd only talks to the members and addresses that its own log lists, and only a leader can correct that list. After
     address changes, or with a disk from before a membership change, too few members may be connected."""
 
-    def __init__(self, context: Situation) -> None:
+    def __init__(self, context: ReplicationContext) -> None:
         self._context = context
         self._voter_processes: set[tuple[str, int]] = set()
         self._stopwatch = _Stopwatch()
@@ -131,20 +137,20 @@ class Deadlock:
         """Record in the context whether the election is deadlocked. Call this after each probe of the peers. Raises
         OSError."""
         context = self._context
-        leaderless = context.etcd.process.running and not any(member.quorum for member in context.members)
-        voters = advice.electors(context.view()) if leaderless else []
+        leaderless = context.etcd.process.is_running and not any(member.has_quorum for member in context.members)
+        voters = diagnostics.find_potential_quorum(context.view()) if leaderless else []
         # A restarted server needs time to load its data, so every restart resets the stopwatch.
         processes = {(voter.name, voter.started) for voter in voters}
         seconds = self._stopwatch.count(holds=bool(processes) and processes == self._voter_processes)
         self._voter_processes = processes
-        if not voters or seconds < DEADLOCK_SECONDS + self._seconds_to_load():
-            context.deadlocked = False
-        elif not context.deadlocked:
-            if any(await asyncio.gather(*(why_unreachable(voter.url) for voter in voters))):
+        if not voters or seconds < MAX_ELECTION_SECONDS + self._seconds_to_load():
+            context.is_deadlocked = False
+        elif not context.is_deadlocked:
+            if any(await asyncio.gather(*(probe_connection(voter.url) for voter in voters))):
                 self._stopwatch.reset()  # A closed port explains why there is no leader.
             else:
-                context.deadlocked = True
+                context.is_deadlocked = True
 
     def _seconds_to_load(self) -> float:
         file = self._context.directory.etcd_file
-        return file.stat().st_size / LOADED_PER_SECOND if file.exists() else 0.0
+        return file.stat().st_size / LOAD_BYTES_PER_SECOND if file.exists() else 0.0

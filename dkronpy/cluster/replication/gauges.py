@@ -8,7 +8,7 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.core.values.units import SECOND, TimeNs
 
 
@@ -26,26 +26,26 @@ class StoreGauges(Collector):
     def collect(self) -> Iterable[Metric]:
         view = self._view()
         me = view.me
-        if view.tolerates is None:
+        if view.failure_tolerance is None:
             return
         healthy = GaugeMetricFamily(
             "dkron_store_member_healthy", "1 if this member of the store votes and has no fault.", labels=("node",)
         )
-        failing = {*view.absent, *(member.name for member in view.unhealthy)}
+        failing = {*view.absent_voters, *(member.name for member in view.unhealthy_voters)}
         for name in me.voters:
             healthy.add_metric((name,), name not in failing)
         yield healthy
         yield GaugeMetricFamily(
             "dkron_store_failure_tolerance",
             "How many more servers may fail; negative without a majority.",
-            value=view.tolerates,
+            value=view.failure_tolerance,
         )
         yield GaugeMetricFamily(
             "dkron_store_quota_bytes", "The size at which etcd rejects writes.", value=self._quota_bytes
         )
         if me.etcd is not None:
             yield GaugeMetricFamily("dkron_store_size_bytes", "The size of this server's etcd.", value=me.etcd.size)
-        if me.quorum:
+        if me.has_quorum:
             yield GaugeMetricFamily(
                 "dkron_store_lag_seconds",
                 "Time since this server's etcd last had everything that the majority has.",

@@ -9,86 +9,99 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.cluster.replication import advice, rules
-from dkronpy.cluster.replication.files import Membership, ReplicationError, Stage
-from dkronpy.cluster.replication.meeting import FOUND_WITHIN_SECONDS
-from dkronpy.cluster.replication.situation import HURRY, TICK, Situation, common_settings
-from dkronpy.cluster.replication.survey import AskSeat, Denied, NotYet, Seated
+from dkronpy.cluster.replication import diagnostics, rules
+from dkronpy.cluster.replication.context import (
+    FAST_POLL_INTERVAL_SECONDS,
+    POLL_INTERVAL_SECONDS,
+    ReplicationContext,
+    common_settings,
+)
+from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
+from dkronpy.cluster.replication.peer_probe import MembershipDenied, MembershipGranted, MembershipRequest, RetryLater
+from dkronpy.cluster.replication.peer_search import MAX_DISCOVERY_SECONDS
 from dkronpy.runner.spool import replace_file
 
 log = logging.getLogger(__name__)
 
-FIRST_JOIN: Final = 3.0
+FIRST_JOIN_WAIT_SECONDS: Final = 3.0
 """How long a new server waits for its first gossip join before it creates a store. Cloud discovery gets extra time."""
 
 
-async def find_seat(context: Situation, get_join_error: Callable[[], str | None]) -> bool:
+async def join_existing_store(context: ReplicationContext, get_join_error: Callable[[], str | None]) -> bool:
     """Return True once this server is a member of etcd, or False if it has to create the first store. `get_join_error`
     returns why gossip's join was rejected: "" if it was not, None before the first result. Raises ReplicationError and
     OSError."""
-    fast_poll_until = time.monotonic() + FIRST_JOIN
+    fast_poll_until = time.monotonic() + FIRST_JOIN_WAIT_SECONDS
     # A server with a job directory runs its jobs as soon as it has a store. If it replaces a member of an existing
     # cluster, that cluster must get the time to find it first.
-    discoverable_until = time.monotonic() + (0 if context.settings.job_dir is None else FOUND_WITHIN_SECONDS)
-    first_join_deadline = fast_poll_until + max((lookup.time_limit for lookup in context.settings.lookups), default=0)
+    discoverable_until = time.monotonic() + (0 if context.settings.job_dir is None else MAX_DISCOVERY_SECONDS)
+    first_join_deadline = fast_poll_until + max(
+        (lookup.timeout_seconds for lookup in context.settings.lookups), default=0
+    )
     while True:
-        join_error, others = get_join_error(), await context.roll_call()
-        target = rules.host_of(context.me, others)
+        join_error, others = get_join_error(), await context.probe_all_servers()
+        target = rules.pick_join_target(context.me, others)
         if target is not None:
             _remember_cluster(context, target)
             problem = await _request_membership(context, target)
-        elif join_error and not context.survey.alive():
+        elif join_error and not context.probe.alive_addresses():
             raise ReplicationError(f"this server can't join: {join_error}; check the address and --encrypt")
-        elif refusal_reasons := context.view().refusing:
-            problem = advice.about_refusals(refusal_reasons)
+        elif refusal_reasons := context.view().refusal_reasons:
+            problem = diagnostics.describe_refusals(refusal_reasons)
         elif (
             join_error is None and context.me.joins and time.monotonic() < first_join_deadline
         ) or time.monotonic() < discoverable_until:
             problem = "looks for other servers"
         else:
-            problem = rules.why_wait(context.me, others, context.survey.silent, context.settings.bootstrap_expect)
+            problem = rules.why_wait(context.me, others, context.probe.unresponsive, context.settings.bootstrap_expect)
         if problem is None:
             return target is not None
-        context.report(problem)
-        await context.pause(HURRY if target is not None or time.monotonic() < fast_poll_until else TICK / 2)
+        context.set_problem(problem)
+        await context.sleep(
+            FAST_POLL_INTERVAL_SECONDS
+            if target is not None or time.monotonic() < fast_poll_until
+            else POLL_INTERVAL_SECONDS / 2
+        )
 
 
-def _remember_cluster(context: Situation, target: rules.Standing) -> None:
+def _remember_cluster(context: ReplicationContext, target: rules.PeerStatus) -> None:
     """Keep this server from creating a second store if the target fails before admitting it. The cluster id is not
     saved to disk, so that a server that was denied membership can still be restarted on its own."""
     if target.used and not context.membership.cluster:
         context.membership = replace(context.membership, cluster=target.cluster, generation=target.generation)
 
 
-async def _request_membership(context: Situation, target: rules.Standing) -> str | None:
+async def _request_membership(context: ReplicationContext, target: rules.PeerStatus) -> str | None:
     """Ask the target to add this server to etcd. Return None on success, or else the reason to try again."""
-    if target.stage is Stage.OUTSIDE:
-        raise ReplicationError(rules.two_stores(target, context.me))
-    settings, program = context.settings, await context.etcd.program(Membership(version=target.version))
+    if target.stage is StoreStage.OUTSIDE:
+        raise ReplicationError(rules.describe_store_conflict(target, context.me))
+    settings, program = context.settings, await context.etcd.select_program(Membership(version=target.version))
     await context.etcd.prepare()
-    request = AskSeat(
+    request = MembershipRequest(
         context.name, context.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings)
     )
-    match await context.survey.ask(target.name, request):
-        case Seated(membership, store_key):
+    match await context.probe.request(target.name, request):
+        case MembershipGranted(membership, store_key):
             if store_key:
                 replace_file(context.directory.store_key, store_key)
             context.directory.set_etcd_data_aside()
-            context.record(membership)
-            context.snapshot = 0
+            context.save_membership(membership)
+            context.last_snapshot_at = 0
             log.info("joining the store of %s", target.name)
             return None
-        case Denied(reason):
+        case MembershipDenied(reason):
             raise ReplicationError(f"this server can't join: {reason}")
         case reply:
-            return reply.reason if isinstance(reply, NotYet) else f"{target.name} gives no seat"
+            return reply.reason if isinstance(reply, RetryLater) else f"{target.name} gives no seat"
 
 
-def objection(context: Situation, request: AskSeat) -> Denied | NotYet | None:
+def validate_join_request(
+    context: ReplicationContext, request: MembershipRequest
+) -> MembershipDenied | RetryLater | None:
     """Return a rejection if the joining server has conflicting settings or is unknown to gossip, or else None."""
     for key, own in common_settings(context.settings).items():
         if (theirs := request.settings.get(key)) != own:
-            return Denied(f"its {key} is {theirs}, but that of {context.name} is {own}: set --{key}")
-    if context.survey.alive().get(request.name) != request.rpc_addr:
-        return NotYet(f"{context.name} knows no server {request.name} at {request.rpc_addr} yet")
+            return MembershipDenied(f"its {key} is {theirs}, but that of {context.name} is {own}: set --{key}")
+    if context.probe.alive_addresses().get(request.name) != request.rpc_addr:
+        return RetryLater(f"{context.name} knows no server {request.name} at {request.rpc_addr} yet")
     return None

@@ -16,47 +16,55 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.cluster.replication import advice, meeting
-from dkronpy.cluster.replication.control import Recover, RecoveryPlan, Survivor
-from dkronpy.cluster.replication.files import Membership, ReplicationError, Stage
-from dkronpy.cluster.replication.situation import TICK, Situation
-from dkronpy.cluster.replication.snapshots import copy_store, pages_of, pages_on_disk, progress_on_disk, write_store
+from dkronpy.cluster.replication import diagnostics, peer_search
+from dkronpy.cluster.replication.context import POLL_INTERVAL_SECONDS, ReplicationContext
+from dkronpy.cluster.replication.control_socket import RecoveryPlan, RecoveryRequest, ServerProgress
+from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
+from dkronpy.cluster.replication.snapshots import (
+    copy_store,
+    read_pages,
+    read_pages_from_disk,
+    read_progress_from_disk,
+    write_store,
+)
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.planner.timing.fires import count_fires, readable_schedule
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.backup.restore import AHEAD
+from dkronpy.storage.backup.restore import EPOCH_INCREMENT
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Delete, Put, Store, StoreError
 from dkronpy.storage.store.embedded.store import SqliteStore
 
-GOSSIP_PATIENCE_SECONDS: Final = 30.0
+MAX_PEER_WAIT_SECONDS: Final = 30.0
 """How long a recovery waits to learn which servers run, and how new their data is."""
 _MAX_LISTED_JOBS: Final = 20
 
 
-async def check(context: Situation, gossip: Gossip, request: Recover) -> None:
+async def validate_recovery(context: ReplicationContext, gossip: Gossip, request: RecoveryRequest) -> None:
     """Raise ReplicationError if this server should not continue alone."""
-    deadline, snapshot = time.monotonic() + GOSSIP_PATIENCE_SECONDS, request.file is not None
+    deadline, snapshot = time.monotonic() + MAX_PEER_WAIT_SECONDS, request.file is not None
     while True:
-        await meeting.call_seeds(gossip)
-        await context.roll_call()
+        await peer_search.contact_seeds(gossip)
+        await context.probe_all_servers()
         view = context.view()
-        if reason := advice.why_needless(view, snapshot=snapshot):
+        if reason := diagnostics.why_recovery_is_needless(view, snapshot=snapshot):
             raise ReplicationError(reason)
         lacks_information = (
-            view.silent or (view.pending and not snapshot) or (view.me.joins and gossip.rejection is None)
+            view.unresponsive
+            or (view.peers_without_progress and not snapshot)
+            or (view.me.joins and gossip.join_rejection is None)
         )
-        if request.force or view.refusing or not lacks_information or time.monotonic() > deadline:
+        if request.force or view.refusal_reasons or not lacks_information or time.monotonic() > deadline:
             break
-        await asyncio.sleep(TICK / 2)
-    if context.membership.stage is Stage.MEMBER and not context.quorum:
-        context.on_disk = await progress_on_disk(context.directory, Keys(context.settings.keyspace))
-    if not request.force and (reason := advice.why_harmful(context.view(), snapshot=snapshot)):
+        await asyncio.sleep(POLL_INTERVAL_SECONDS / 2)
+    if context.membership.stage is StoreStage.MEMBER and not context.has_quorum:
+        context.progress_on_disk = await read_progress_from_disk(context.directory, Keys(context.settings.keyspace))
+    if not request.force and (reason := diagnostics.why_recovery_is_harmful(context.view(), snapshot=snapshot)):
         raise ReplicationError(f"{reason}; to recover here anyway, add --force")
 
 
-async def plan(context: Situation, request: Recover) -> RecoveryPlan:
+async def plan_recovery(context: ReplicationContext, request: RecoveryRequest) -> RecoveryPlan:
     """Return what a recovery would do now, and change nothing. Raises ReplicationError."""
     keys, now = Keys(context.settings.keyspace), context.now()
     fires: dict[str, int] = {}
@@ -64,11 +72,13 @@ async def plan(context: Situation, request: Recover) -> RecoveryPlan:
         async with _open_temporary_copy(context, Path(folder), request, running=True) as (_, store):
             entry = await store.get(keys.cursor())
             cursor = Cursor(0) if entry is None else keys.cursor.decode(entry.value)
-            async for page in pages_of(store, f"{keys.root}{keys.job.name}/"):
+            async for page in read_pages(store, f"{keys.root}{keys.job.name}/"):
                 jobs = [keys.job.decode(value) for _, value in page]
                 fires |= {job.name: count for job in jobs if (count := _count_late_fires(job, cursor, now))}
     progress = {member.name: member.progress for member in context.members}
-    servers = tuple(Survivor(name, progress.get(name)) for name in sorted({context.name, *context.membership.voters}))
+    servers = tuple(
+        ServerProgress(name, progress.get(name)) for name in sorted({context.name, *context.membership.voters})
+    )
     job_names = tuple(sorted(fires)[:_MAX_LISTED_JOBS])
     return RecoveryPlan(context.name, servers, cursor.time, sum(fires.values()), len(fires), job_names)
 
@@ -78,20 +88,20 @@ def _count_late_fires(job: Job, cursor: Cursor, now: TimeNs) -> int:
     schedule = readable_schedule(job)
     if schedule is None or job.catchup.policy is CatchupPolicy.NONE:
         return 0
-    count = count_fires(job, schedule, max(cursor.after(job.name), job.since, now - job.catchup.window), now)
+    count = count_fires(job, schedule, max(cursor.decided_until(job.name), job.since, now - job.catchup.window), now)
     return min(count, 1) if job.catchup.policy is CatchupPolicy.LATEST else count
 
 
-def latest_membership(context: Situation) -> Membership:
+def latest_membership(context: ReplicationContext) -> Membership:
     """Return the cluster to recover, with its highest generation. A new machine knows it from the other servers."""
     if not context.membership.cluster:
-        known = max([context.me, *context.survey.others], key=lambda server: (bool(server.cluster), server.generation))
+        known = max([context.me, *context.probe.others], key=lambda server: (bool(server.cluster), server.generation))
         context.membership = replace(context.membership, cluster=known.cluster, generation=known.generation)
-    context.note_recoveries()
+    context.track_recoveries()
     return context.membership
 
 
-async def recovered_store(context: Situation, request: Recover) -> Path:
+async def build_recovered_store(context: ReplicationContext, request: RecoveryRequest) -> Path:
     """Return a temporary file with the records of the snapshot, or else of this server's stopped store. Raises
     ReplicationError."""
     keys = Keys(context.settings.keyspace)
@@ -99,7 +109,9 @@ async def recovered_store(context: Situation, request: Recover) -> Path:
         entry = await store.get(keys.epoch())
         assert entry is not None, "`_open_temporary_copy` checks that"
         epoch = keys.epoch.decode(entry.value)
-        next_epoch = replace(epoch, epoch=epoch.epoch + AHEAD)  # nodes may have seen newer leaders than this server has
+        next_epoch = replace(
+            epoch, epoch=epoch.epoch + EPOCH_INCREMENT
+        )  # nodes may have seen newer leaders than this server has
         operations = [Put(keys.epoch(), encode(next_epoch)), Delete(keys.lease())]
         if request.paused:
             pause = Pause(context.now(), reason="the cluster was recovered", by="dkron cluster recover", restored=True)
@@ -110,7 +122,7 @@ async def recovered_store(context: Situation, request: Recover) -> Path:
 
 @asynccontextmanager
 async def _open_temporary_copy(
-    context: Situation, folder: Path, request: Recover, *, running: bool
+    context: ReplicationContext, folder: Path, request: RecoveryRequest, *, running: bool
 ) -> AsyncGenerator[tuple[Path, Store]]:
     """Copy the records to recover from to a file in the folder, and open it. `running` says whether this server still
     uses its store. Raises ReplicationError."""
@@ -119,12 +131,14 @@ async def _open_temporary_copy(
     try:
         if request.file is not None:
             file = await copy_store(folder, Path(request.file))
-        elif running and context.me.works:
-            file = await write_store(folder, context.etcd.client.pages() if context.quorum else pages_of(context.store))
-        elif context.membership.stage is Stage.ALONE:
+        elif running and context.me.is_writable:
+            file = await write_store(
+                folder, context.etcd.client.read_pages() if context.has_quorum else read_pages(context.store)
+            )
+        elif context.membership.stage is StoreStage.ALONE:
             file = await copy_store(folder, directory.store)
         else:
-            file = await write_store(folder, pages_on_disk(directory, running=running))
+            file = await write_store(folder, read_pages_from_disk(directory, running=running))
         store = SqliteStore(file)
         await store.open()
         try:
@@ -137,5 +151,5 @@ async def _open_temporary_copy(
         reason = str(error) if file is None else str(error).replace(str(file), "it")
         if request.file is not None:
             raise ReplicationError(f"can't use the snapshot {request.file}: {reason}") from error
-        newest = next(reversed(directory.all_snapshots()), "FILE")
+        newest = next(reversed(directory.list_snapshots()), "FILE")
         raise ReplicationError(f"{reason}; recover on another server, or add --snapshot {newest}") from error

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.replication.files import Membership, Stage
+from dkronpy.cluster.replication.data_directory import Membership, StoreStage
 from dkronpy.core.values.units import TimeNs
 
 # ---- The status that servers exchange.
@@ -31,19 +31,19 @@ class EtcdState(msgspec.Struct, frozen=True):
     """Whether any member has reached its quota, which makes all members reject writes."""
 
 
-class Progress(msgspec.Struct, frozen=True):
+class DataProgress(msgspec.Struct, frozen=True):
     """How recent a server's data is: its etcd revision, and the time up to which the leader had `decided` what runs."""
 
     revision: int
     decided: TimeNs
 
 
-class Standing(msgspec.Struct, frozen=True):
+class PeerStatus(msgspec.Struct, frozen=True):
     """The status that a server reports to other servers. `Membership` explains the fields `cluster`, `generation`,
     `era`, `voters`, `newest` and `version`. Servers of release 0.3.0 don't send the fields after `problem`."""
 
     name: str
-    stage: Stage
+    stage: StoreStage
     cluster: str = ""
     generation: int = 0
     era: str = ""
@@ -83,7 +83,7 @@ class Standing(msgspec.Struct, frozen=True):
     quorum."""
     deadlocked: bool = False
     """Whether the server reaches enough peers for a quorum, but they have elected no leader for a long time."""
-    progress: Progress | None = None
+    progress: DataProgress | None = None
     lag: float = 0.0
     """The seconds since the server's etcd was last known to be up to date."""
     differs: tuple[str, ...] = ()
@@ -94,45 +94,45 @@ class Standing(msgspec.Struct, frozen=True):
     """Whether everything in the store came from a job directory, which would define it again."""
 
     @property
-    def quorum(self) -> bool:
+    def has_quorum(self) -> bool:
         return self.etcd is not None and self.etcd.quorum
 
     @property
-    def works(self) -> bool:
-        return self.quorum or self.stage in (Stage.ALONE, Stage.OUTSIDE)
+    def is_writable(self) -> bool:
+        return self.has_quorum or self.stage in (StoreStage.ALONE, StoreStage.OUTSIDE)
 
     @property
-    def obsolete(self) -> bool:
+    def is_obsolete(self) -> bool:
         """Whether the server has learned that the cluster was recovered without it."""
         return self.newest > self.generation
 
     @property
-    def stranded(self) -> bool:
+    def lacks_usable_store(self) -> bool:
         """Whether the server belongs to a cluster, but needs other servers or a recovery to continue."""
-        return bool(self.cluster) and (self.obsolete or not self.works)
+        return bool(self.cluster) and (self.is_obsolete or not self.is_writable)
 
-    def supersedes(self, other: Standing) -> bool:
+    def supersedes(self, other: PeerStatus) -> bool:
         """Whether the cluster was recovered without the other server."""
         return bool(self.cluster) and self.cluster == other.cluster and self.generation > other.generation
 
 
-def fellows(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+def find_peers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the servers that belong to the same etcd cluster."""
     return [other for other in others if me.era and other.era == me.era]
 
 
-def names(servers: Sequence[Standing]) -> str:
+def join_names(servers: Sequence[PeerStatus]) -> str:
     return ", ".join(sorted(server.name for server in servers))
 
 
 # ---- Conflicts between different stores. Only an unused or obsolete store is discarded, and none is merged.
 
 
-def _rank(server: Standing, all_servers: Sequence[Standing]) -> tuple[bool, bool, bool, bool, int, str]:
+def _rank(server: PeerStatus, all_servers: Sequence[PeerStatus]) -> tuple[bool, bool, bool, bool, int, str]:
     """Return the rank of a server's store. In a conflict, the higher rank wins. In order of importance, a store ranks
     higher if it is in use, is replicated, can't be rebuilt from a job directory, was the target of the join, and has
     been running longer. All members of a store have the same rank."""
-    members = fellows(server, all_servers) or [server]
+    members = find_peers(server, all_servers) or [server]
     was_joined = bool(server.era) or not server.joins
     started = min(member.started for member in members)
     used = any(member.used for member in members)
@@ -140,94 +140,98 @@ def _rank(server: Standing, all_servers: Sequence[Standing]) -> tuple[bool, bool
     return used, bool(server.era), irreplaceable, was_joined, -started, server.era or server.name
 
 
-def rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+def find_foreign_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the servers that have another store, which is not obsolete. The highest in rank comes first."""
-    all_servers, peers = [me, *others], fellows(me, others)
+    all_servers, peers = [me, *others], find_peers(me, others)
     store_owners = [
-        other for other in others if other.stage is not Stage.NEW and other not in peers and not other.obsolete
+        other for other in others if other.stage is not StoreStage.NEW and other not in peers and not other.is_obsolete
     ]
     current = [owner for owner in store_owners if not any(server.supersedes(owner) for server in all_servers)]
     return sorted(current, key=lambda server: _rank(server, all_servers), reverse=True)
 
 
-def stronger_rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+def find_outranking_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the foreign servers whose store ranks higher than this server's."""
     all_servers = [me, *others]
-    return [foreign for foreign in rivals(me, others) if _rank(foreign, all_servers) > _rank(me, all_servers)]
+    return [
+        foreign for foreign in find_foreign_servers(me, others) if _rank(foreign, all_servers) > _rank(me, all_servers)
+    ]
 
 
-def successors(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+def find_recovered_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the servers that continue the cluster after a recovery that left this server out."""
-    return [other for other in others if other.supersedes(me) and other.stage is not Stage.NEW]
+    return [other for other in others if other.supersedes(me) and other.stage is not StoreStage.NEW]
 
 
-def expecting(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+def find_servers_expecting(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """If this server is alone, return the members of a working foreign etcd that lists its name as a voter."""
-    if me.stage is not Stage.ALONE:
+    if me.stage is not StoreStage.ALONE:
         return []
-    return [foreign for foreign in rivals(me, others) if foreign.quorum and me.name in foreign.voters]
+    return [foreign for foreign in find_foreign_servers(me, others) if foreign.has_quorum and me.name in foreign.voters]
 
 
-def why_give_up(me: Standing, others: Sequence[Standing]) -> str | None:
+def why_discard_store(me: PeerStatus, others: Sequence[PeerStatus]) -> str | None:
     """Return why this server has to give up its store and join the others, or None."""
-    if recovered := successors(me, others):
-        return f"the cluster was recovered without this server, and continues on {names(recovered)}"
-    if members := expecting(me, others):
+    if recovered := find_recovered_servers(me, others):
+        return f"the cluster was recovered without this server, and continues on {join_names(recovered)}"
+    if members := find_servers_expecting(me, others):
         if members[0].cluster == me.cluster:
-            return f"its store is from before the cluster grew, and the cluster continues on {names(members)}"
+            return f"its store is from before the cluster grew, and the cluster continues on {join_names(members)}"
         if me.replaceable:
-            return f"the cluster of {names(members)} has a place in its name"
-    foreign = next(iter(stronger_rivals(me, others)), None)
-    if foreign is not None and foreign.stage is not Stage.OUTSIDE and not me.used:
+            return f"the cluster of {join_names(members)} has a place in its name"
+    foreign = next(iter(find_outranking_servers(me, others)), None)
+    if foreign is not None and foreign.stage is not StoreStage.OUTSIDE and not me.used:
         return f"{foreign.name} has a store too, and this server's is unused"
     return None
 
 
-def why_end(me: Standing, others: Sequence[Standing]) -> str | None:
+def why_shut_down(me: PeerStatus, others: Sequence[PeerStatus]) -> str | None:
     """Return why this single server has to shut down, or None: it was meant to join a cluster, but its own store is in
     use. If the cluster's store is unused, the cluster discards that store instead."""
-    stronger = stronger_rivals(me, others)
-    join_targets = [member for member in expecting(me, others) if member in stronger] or (stronger if me.joins else [])
-    return two_stores(join_targets[0], me) if join_targets else None
+    stronger = find_outranking_servers(me, others)
+    join_targets = [member for member in find_servers_expecting(me, others) if member in stronger] or (
+        stronger if me.joins else []
+    )
+    return describe_store_conflict(join_targets[0], me) if join_targets else None
 
 
-def why_not_lead(me: Standing, others: Sequence[Standing], refusals: str = "") -> str | None:
+def why_not_lead(me: PeerStatus, others: Sequence[PeerStatus], refusals: str = "") -> str | None:
     """Return why this server may not lead although its store works, or None. Another leader might run the same jobs.
     `refusals` describes running servers that reject connections. It replaces the usual advice, because one of them may
     have the recovered store."""
-    if me.obsolete:
+    if me.is_obsolete:
         fix = refusals or (
             "start a server that has the recovered store, or let this one reach it; if those are lost for good, run "
             f"dkron cluster recover on {me.name}"
         )
         return f"the cluster was recovered without this server, so it does not lead: {fix}"
-    for foreign in stronger_rivals(me, others):
-        if foreign.works and foreign.stage is not Stage.OUTSIDE:
-            return f"this server does not lead: {two_stores(foreign, me)}"
+    for foreign in find_outranking_servers(me, others):
+        if foreign.is_writable and foreign.stage is not StoreStage.OUTSIDE:
+            return f"this server does not lead: {describe_store_conflict(foreign, me)}"
     return None
 
 
-def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
+def describe_foreign_store(me: PeerStatus, others: Sequence[PeerStatus]) -> str:
     """Return a warning if a foreign server's store is in use, or else an empty string."""
-    foreign = next((foreign for foreign in rivals(me, others) if foreign.used), None)
-    if foreign is None or me.stage is Stage.NEW:
+    foreign = next((foreign for foreign in find_foreign_servers(me, others) if foreign.used), None)
+    if foreign is None or me.stage is StoreStage.NEW:
         return ""
-    return two_stores(foreign, me, gives_way=foreign in stronger_rivals(me, others))
+    return describe_store_conflict(foreign, me, is_outranked=foreign in find_outranking_servers(me, others))
 
 
-def two_stores(foreign: Standing, me: Standing, *, gives_way: bool = True) -> str:
+def describe_store_conflict(foreign: PeerStatus, me: PeerStatus, *, is_outranked: bool = True) -> str:
     """Describe the conflict between this server's store and a foreign server's, and how to resolve it."""
-    if foreign.stage is Stage.OUTSIDE:
+    if foreign.stage is StoreStage.OUTSIDE:
         return (
             f"{foreign.name} is also a server, but uses another --backend, or a release that can't share an embedded "
             "store: give all servers the same backend and release, or start one of them without --server"
         )
-    stronger, weaker = (foreign, me) if gives_way else (me, foreign)
+    stronger, weaker = (foreign, me) if is_outranked else (me, foreign)
     # Both sides suggest emptying the lower-ranked server, unless it may have the only good data: machines that replace
     # lost ones can build a higher-ranked store before they meet the survivor. So a store is not suggested if it is
     # replicated, was recovered, or is the only one with records from users.
     may_be_better = weaker.era or weaker.generation or (stronger.replaceable and not weaker.replaceable)
-    hint = f" (probably {weaker.name})" if stronger.works and not may_be_better else ""
+    hint = f" (probably {weaker.name})" if stronger.is_writable and not may_be_better else ""
     return (
         f"{foreign.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: choose "
         f"one, and start the servers of the other with a new, empty --data-dir{hint}, or without --server"
@@ -237,30 +241,30 @@ def two_stores(foreign: Standing, me: Standing, *, gives_way: bool = True) -> st
 # ---- A server without a store joins one that has a store, or makes the first one.
 
 
-def host_of(me: Standing, others: Sequence[Standing]) -> Standing | None:
+def pick_join_target(me: PeerStatus, others: Sequence[PeerStatus]) -> PeerStatus | None:
     """Return the server to ask for membership. All new servers make the same choice."""
-    store_owners = rivals(me, others)
+    store_owners = find_foreign_servers(me, others)
     if not store_owners:
         return None
-    with_quorum = [peer for peer in fellows(store_owners[0], store_owners) if peer.quorum]
+    with_quorum = [peer for peer in find_peers(store_owners[0], store_owners) if peer.has_quorum]
     return min(with_quorum, key=lambda server: server.name, default=store_owners[0])
 
 
-def why_wait(me: Standing, others: Sequence[Standing], unresponsive: Sequence[str], expect: int) -> str | None:
+def why_wait(me: PeerStatus, others: Sequence[PeerStatus], unresponsive: Sequence[str], expect: int) -> str | None:
     """Return why this server may not create a store although no server has a current one, or None. `expect` is the
     setting `bootstrap-expect`."""
     all_servers = [me, *others]
-    if outdated := [other for other in others if other.stage is not Stage.NEW]:
-        return f"the store on {names(outdated)} is from before a recovery: see what /health advises there"
+    if outdated := [other for other in others if other.stage is not StoreStage.NEW]:
+        return f"the store on {join_names(outdated)} is from before a recovery: see what /health advises there"
     if unresponsive:
         return f"waits for an answer from {', '.join(unresponsive)}: check that their RPC port can be reached"
     if earlier := [server for server in all_servers if server.cluster]:
         return (
-            f"{names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
+            f"{join_names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
             "are lost, run dkron cluster recover --snapshot FILE, or begin anew with another --data-dir"
         )
     if len(all_servers) < expect:
-        return f"waits for {expect} servers (bootstrap-expect), sees {len(all_servers)}: {names(all_servers)}"
+        return f"waits for {expect} servers (bootstrap-expect), sees {len(all_servers)}: {join_names(all_servers)}"
     first = min(server.name for server in all_servers)
     return None if first == me.name else f"waits for {first} to make the store"
 
@@ -268,66 +272,71 @@ def why_wait(me: Standing, others: Sequence[Standing], unresponsive: Sequence[st
 # ---- Members of one etcd have different records, because disks were restored from older copies.
 
 
-def in_conflict(member: Standing, members: Sequence[Standing]) -> list[Standing]:
+def find_conflicting_members(member: PeerStatus, members: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the members whose records differ from `member`'s. It is enough if one side has noticed the difference."""
     return [other for other in members if other.name in member.differs or member.name in other.differs]
 
 
-def why_diverged(me: Standing, others: Sequence[Standing]) -> str | None:
+def why_diverged(me: PeerStatus, others: Sequence[PeerStatus]) -> str | None:
     """Return why this member has to copy its peers' records, or None. The records that most members share are
     authoritative, and etcd's leader breaks a tie."""
-    if not me.quorum:
+    if not me.has_quorum:
         return None
-    members = [me, *(peer for peer in fellows(me, others) if peer.quorum)]
+    members = [me, *(peer for peer in find_peers(me, others) if peer.has_quorum)]
 
-    def authority(member: Standing) -> tuple[int, bool, str]:
+    def authority(member: PeerStatus) -> tuple[int, bool, str]:
         follows = member.etcd is None or not member.etcd.leads
-        return len(in_conflict(member, members)), follows, member.name
+        return len(find_conflicting_members(member, members)), follows, member.name
 
-    conflicts = in_conflict(me, members)
+    conflicts = find_conflicting_members(me, members)
     if min(members, key=authority) not in conflicts:
         return None
-    return f"its records differ from those of {names(conflicts)}, because a disk has gone back in time"
+    return f"its records differ from those of {join_names(conflicts)}, because a disk has gone back in time"
 
 
-COMPARISON_SECONDS: Final = 3.0
+COMPARISON_INTERVAL_SECONDS: Final = 3.0
 """The time between two comparisons of a member's records with those of the others."""
-_MAX_IN_SYNC_LAG_SECONDS: Final = 2 * COMPARISON_SECONDS
+_MAX_IN_SYNC_LAG_SECONDS: Final = 2 * COMPARISON_INTERVAL_SECONDS
 """The lag of a member that has missed one comparison with the others."""
 
 
-def is_left_behind(me: Standing, others: Sequence[Standing], membership: Membership) -> bool:
+def is_left_behind(me: PeerStatus, others: Sequence[PeerStatus], membership: Membership) -> bool:
     """Return whether this member fails to follow peers that have a quorum without it. This is never the case while
     peers wait to restart their etcd, because they may not trust this member's key yet."""
-    members = fellows(me, others)
-    in_sync = [member for member in (me, *members) if member.quorum and member.lag < _MAX_IN_SYNC_LAG_SECONDS]
+    members = find_peers(me, others)
+    in_sync = [member for member in (me, *members) if member.has_quorum and member.lag < _MAX_IN_SYNC_LAG_SECONDS]
     restarting = any(member.wants_turn for member in members)
-    return me not in in_sync and not restarting and can_spare(me.name, membership, in_sync)
+    return me not in in_sync and not restarting and has_quorum_without(me.name, membership, in_sync)
 
 
 # ---- Quorum arithmetic, and the order of maintenance.
 
 
-def absent(server: Membership | Standing, members: Sequence[Standing]) -> list[str]:
+def find_absent_voters(server: Membership | PeerStatus, members: Sequence[PeerStatus]) -> list[str]:
     """Return the names of `server`'s voters that are missing from `members` or have no quorum."""
-    working = {member.name for member in members if member.quorum}
+    working = {member.name for member in members if member.has_quorum}
     return [name for name in server.voters if name not in working]
 
 
-def tolerated(voters: int, missing: int) -> int:
+def count_tolerated_failures(voters: int, missing: int) -> int:
     """Return how many more servers may fail. The result is negative without a quorum."""
     return voters - missing - (voters // 2 + 1)
 
 
-def can_spare(name: str, membership: Membership, members: Sequence[Standing]) -> bool:
+def has_quorum_without(name: str, membership: Membership, members: Sequence[PeerStatus]) -> bool:
     """Return whether etcd would have a quorum after the named voter was removed."""
-    return tolerated(len({*membership.voters} - {name}), len({*absent(membership, members)} - {name})) >= 0
+    return (
+        count_tolerated_failures(
+            len({*membership.voters} - {name}), len({*find_absent_voters(membership, members)} - {name})
+        )
+        >= 0
+    )
 
 
-def is_next(me: Standing, others: Sequence[Standing]) -> bool:
+def is_next_for_maintenance(me: PeerStatus, others: Sequence[PeerStatus]) -> bool:
     """Return whether no peer holds the maintenance lock or is ahead in the queue for it. etcd's leader comes last."""
 
-    def queue_position(server: Standing) -> tuple[bool, str]:
+    def queue_position(server: PeerStatus) -> tuple[bool, str]:
         return server.etcd is not None and server.etcd.leads, server.name
 
     return not any(
@@ -335,11 +344,13 @@ def is_next(me: Standing, others: Sequence[Standing]) -> bool:
     )
 
 
-def needs_detour(me: Standing, others: Sequence[Standing], membership: Membership) -> bool:
+def needs_redirect_proxy(me: PeerStatus, others: Sequence[PeerStatus], membership: Membership) -> bool:
     """Return whether both this member and a peer have new addresses. If only one member has moved, no proxy is needed:
     Raft's messages use the connections that the moved member opens."""
     known = {member.name: member.url for member in membership.seats}
-    moved = [server.name for server in (me, *fellows(me, others)) if known.get(server.name, server.url) != server.url]
+    moved = [
+        server.name for server in (me, *find_peers(me, others)) if known.get(server.name, server.url) != server.url
+    ]
     return me.name in moved and len(moved) > 1
 
 
@@ -348,25 +359,25 @@ def needs_detour(me: Standing, others: Sequence[Standing], membership: Membershi
 _MAX_FREE_BYTES: Final = 256 << 20
 
 
-def crowded(etcd: EtcdState, quota: int) -> bool:
+def is_short_of_space(etcd: EtcdState, quota: int) -> bool:
     """Return whether old revisions have to be compacted earlier than usual."""
     return etcd.full or etcd.in_use > quota // 8
 
 
-def fragmented(etcd: EtcdState, quota: int) -> bool:
+def is_fragmented(etcd: EtcdState, quota: int) -> bool:
     """Return whether etcd should be defragmented. etcd reuses free space, but the space counts towards the quota."""
     free = etcd.size - etcd.in_use
     if etcd.full:
         # etcd only updates `in_use` when it writes, which a full etcd no longer does.
-        return near_quota(etcd, quota)
-    return free > min(quota // 8, _MAX_FREE_BYTES) and (free > etcd.in_use or near_quota(etcd, quota))
+        return is_near_quota(etcd, quota)
+    return free > min(quota // 8, _MAX_FREE_BYTES) and (free > etcd.in_use or is_near_quota(etcd, quota))
 
 
-def others_defragment_first(etcd: EtcdState, others: Sequence[Standing], quota: int) -> bool:
+def should_peers_defragment_first(etcd: EtcdState, others: Sequence[PeerStatus], quota: int) -> bool:
     """Whether etcd's leader has to wait for a member that is fragmented, or has yet to notice that etcd is full."""
-    states = [other.etcd for other in others if other.etcd is not None and other.quorum]
-    return any(fragmented(state, quota) or (etcd.full and not state.full) for state in states)
+    states = [other.etcd for other in others if other.etcd is not None and other.has_quorum]
+    return any(is_fragmented(state, quota) or (etcd.full and not state.full) for state in states)
 
 
-def near_quota(etcd: EtcdState, quota: int) -> bool:
+def is_near_quota(etcd: EtcdState, quota: int) -> bool:
     return etcd.size > quota * 3 // 4

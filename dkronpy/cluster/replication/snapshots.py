@@ -12,9 +12,9 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cluster.replication.files import DataDirectory, ReplicationError
-from dkronpy.cluster.replication.rules import Progress
-from dkronpy.cluster.replication.store import write_all
+from dkronpy.cluster.replication.data_directory import DataDirectory, ReplicationError
+from dkronpy.cluster.replication.movable_store import write_all
+from dkronpy.cluster.replication.rules import DataProgress
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Store, StoreError
 from dkronpy.storage.store.embedded.store import SqliteStore
@@ -22,7 +22,7 @@ from dkronpy.util.files import bolt
 
 log = logging.getLogger(__name__)
 
-Pairs = Sequence[tuple[str, bytes]]
+StoreRecords = Sequence[tuple[str, bytes]]
 
 _TEMPORARY_FILE_NAME: Final = "draft.db"
 _RECORDS_PER_PAGE: Final = 1000
@@ -30,7 +30,7 @@ _REVISION_KEY_BYTES: Final = 17
 """The keys in etcd's file are revisions of this length. The key of a deletion is one byte longer."""
 
 
-async def write_store(directory: Path, pages: AsyncIterable[Pairs]) -> Path:
+async def write_store(directory: Path, pages: AsyncIterable[StoreRecords]) -> Path:
     """Write an SQLite store to a temporary file in the directory, and return its path. Raises StoreError and
     OSError."""
     temporary_file = directory / _TEMPORARY_FILE_NAME
@@ -61,7 +61,7 @@ async def copy_store(directory: Path, file: Path) -> Path:
     return temporary_file
 
 
-async def pages_of(store: Store, prefix: str = "") -> AsyncGenerator[Pairs]:
+async def read_pages(store: Store, prefix: str = "") -> AsyncGenerator[StoreRecords]:
     """Yield the records of an open store. Raises StoreError."""
     after = ""
     while True:
@@ -75,25 +75,25 @@ async def pages_of(store: Store, prefix: str = "") -> AsyncGenerator[Pairs]:
 # ---- Reading etcd's file directly, because etcd doesn't answer without a quorum. All 3.x versions share the format.
 
 
-async def pages_on_disk(directory: DataDirectory, *, running: bool = False) -> AsyncGenerator[Pairs]:
+async def read_pages_from_disk(directory: DataDirectory, *, running: bool = False) -> AsyncGenerator[StoreRecords]:
     """Yield the records of an etcd that is stopped, or is `running` without a quorum. Raises ReplicationError."""
     _, pairs = await _read_etcd(directory, running=running)
     for start in range(0, len(pairs), _RECORDS_PER_PAGE):
         yield pairs[start : start + _RECORDS_PER_PAGE]
 
 
-async def progress_on_disk(directory: DataDirectory, keys: Keys) -> Progress:
+async def read_progress_from_disk(directory: DataDirectory, keys: Keys) -> DataProgress:
     """Return how recent the data of an etcd without a quorum is. Unreadable data counts as empty."""
     try:
         revision, pairs = await _read_etcd(directory, running=True)
     except ReplicationError as error:
         log.warning("%s", error)
-        return Progress(0, 0)
+        return DataProgress(0, 0)
     cursor = dict(pairs).get(keys.cursor())
-    return Progress(revision, 0 if cursor is None else keys.cursor.decode(cursor).time)
+    return DataProgress(revision, 0 if cursor is None else keys.cursor.decode(cursor).time)
 
 
-async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, Pairs]:
+async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, StoreRecords]:
     file = directory.etcd_file
     try:
         return await asyncio.to_thread(_read_bolt_file, file, running=running)
@@ -103,7 +103,7 @@ async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, P
         raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
 
 
-def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, Pairs]:
+def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, StoreRecords]:
     """Return the newest revision, and the keys and values. A running etcd keeps the file locked, but writes nothing
     without a quorum."""
     from aetcd import rpc
@@ -114,7 +114,9 @@ def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, Pairs]:
         if not running:
             fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
         try:
-            for (bucket, revision), value in bolt.entries(mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)):
+            for (bucket, revision), value in bolt.read_bolt_entries(
+                mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
+            ):
                 if bucket == b"key":
                     pair = rpc.KeyValue.FromString(value)
                     newest[pair.key] = max(newest.get(pair.key, (b"", b"")), (revision, pair.value))
@@ -127,13 +129,13 @@ def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, Pairs]:
     return int.from_bytes(last[:8]), pairs
 
 
-async def keep_records(directory: DataDirectory) -> bool:
+async def back_up_etcd_records(directory: DataDirectory) -> bool:
     """Save the records of a stopped etcd in a file that `recover --snapshot` can read, because some of them may exist
     on no other server. Return whether they were saved."""
     if not directory.has_etcd_data():
         return False
     try:
-        directory.keep_as_old_store(await write_store(directory.path, pages_on_disk(directory)))
+        directory.keep_as_old_store(await write_store(directory.path, read_pages_from_disk(directory)))
     except (ReplicationError, StoreError, OSError) as error:
         log.warning("can't save the records that this server had: %s", error)
         return False

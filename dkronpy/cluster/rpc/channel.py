@@ -35,72 +35,72 @@ from dkronpy.core.values.units import DurationNs, TimeNs
 
 NONCE_BYTES = 32
 
-Keys = Callable[[], Sequence[bytes]]
+KeyProvider = Callable[[], Sequence[bytes]]
 """Returns the cluster's current keys, the primary one first. Empty if the cluster has no key."""
 
 
-class Unauthenticated(Exception):
+class AuthenticationError(Exception):
     """The peer does not know the cluster key, or a frame was tampered with."""
 
 
-def hint(key: bytes | None, nonce: bytes) -> bytes:
+def key_hint(key: bytes | None, nonce: bytes) -> bytes:
     """Return a hint by which a node that has the key recognizes it. Empty for no key."""
     return b"" if key is None else hmac.digest(key, b"dkronpy rpc hint\0" + nonce, hashlib.sha256)[:16]
 
 
-def hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | None:
+def find_hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | None:
     """Return the key that matches the hint. If none does, return the primary key, which the peer will reject."""
     for key in keys:
-        if hmac.compare_digest(hint(key, nonce), hint_):
+        if hmac.compare_digest(key_hint(key, nonce), hint_):
             return key
-    return primary(keys)
+    return primary_key(keys)
 
 
-def primary(keys: Sequence[bytes]) -> bytes | None:
+def primary_key(keys: Sequence[bytes]) -> bytes | None:
     return keys[0] if keys else None
 
 
-class Secret:
+class HandshakeSecret:
     """What both ends of a connection derive from the cluster's key and the transcript of their handshake."""
 
     def __init__(self, key: bytes | None, transcript: bytes) -> None:
         self._root = hmac.digest(b"dkronpy rpc 1", key or b"", hashlib.sha256)
         self._transcript = transcript
-        self.sealed = key is not None
+        self.is_encrypted = key is not None
 
     def proof(self, side: str) -> bytes:
         """Return the proof that the `client` or the `server` knows the key."""
         return self._derive(f"proof {side}")
 
-    def check(self, side: str, proof: bytes) -> None:
+    def verify_proof(self, side: str, proof: bytes) -> None:
         """Raise AuthenticationError unless the proof is valid for the given side."""
         if not hmac.compare_digest(self.proof(side), proof):
-            raise Unauthenticated("the peer does not know this cluster's key: give every node the same --encrypt")
+            raise AuthenticationError("the peer does not know this cluster's key: give every node the same --encrypt")
 
-    def seal(self, side: str) -> Seal | None:
+    def cipher_for(self, side: str) -> FrameCipher | None:
         """Return the encryption of the frames that this side sends, or None if they are not encrypted."""
-        return Seal(self._derive(f"frames {side}")) if self.sealed else None
+        return FrameCipher(self._derive(f"frames {side}")) if self.is_encrypted else None
 
     def _derive(self, label: str) -> bytes:
         return hmac.digest(self._root, label.encode() + b"\0" + self._transcript, hashlib.sha256)
 
 
-class Seal:
+class FrameCipher:
     """Encrypts or decrypts the frames of one direction, in order."""
 
     def __init__(self, key: bytes) -> None:
         self._cipher = AESGCM(key)
         self._count = 0
 
-    def close(self, frame: bytes) -> bytes:
+    def encrypt(self, frame: bytes) -> bytes:
         return self._cipher.encrypt(self._next_nonce(), frame, None)
 
-    def open(self, ciphertext: bytes) -> bytes:
+    def decrypt(self, ciphertext: bytes) -> bytes:
         """Decrypt the next frame. Raises AuthenticationError if it is not the one that was sent next."""
         try:
             return self._cipher.decrypt(self._next_nonce(), ciphertext, None)
         except InvalidTag:
-            raise Unauthenticated("a frame was changed, repeated or left out on its way") from None
+            raise AuthenticationError("a frame was changed, repeated or left out on its way") from None
 
     def _next_nonce(self) -> bytes:
         self._count += 1
@@ -112,12 +112,12 @@ class Seal:
 # A frame is a msgpack array of messages. Sending never blocks: messages are queued, and a writer sends all that are
 # waiting as one frame. A queue that grows beyond its limit ends the channel; the client then connects again.
 
-MAX_FRAME = 4 << 20
-MAX_QUEUE = 128 << 20
+MAX_FRAME_BYTES = 4 << 20
+MAX_QUEUE_BYTES = 128 << 20
 """The queue is this large because the dispatches of a single commit can add up to 80 MB."""
-SHORT = 16_384
-GREETING = 5.0
-KEY_CHECK = 5.0
+SMALL_FRAME_BYTES = 16_384
+HANDSHAKE_TIMEOUT_SECONDS = 5.0
+KEY_CHECK_INTERVAL_SECONDS = 5.0
 """How often an idle channel checks whether its key was removed, so that the client can reconnect."""
 
 Socket = ClientWebSocketResponse | web.WebSocketResponse
@@ -128,7 +128,7 @@ class ChannelError(Exception):
     """The channel has ended: the peer is gone, has rejected this node, or has sent something invalid."""
 
 
-class UnknownKey(ChannelError):
+class UnknownKeyError(ChannelError):
     """A client has used a key that this node does not have. Nothing proves that `claimed_name` is the client's name."""
 
     def __init__(self, claimed_name: str) -> None:
@@ -136,7 +136,7 @@ class UnknownKey(ChannelError):
         self.claimed_name = claimed_name
 
 
-class Hello(msgspec.Struct, frozen=True, array_like=True):
+class ClientHello(msgspec.Struct, frozen=True, array_like=True):
     """The first message of a handshake. `kind` names the service, `oldest` and `newest` are the supported protocol
     versions, and `hint` identifies the client's key (see `key_hint`)."""
 
@@ -148,7 +148,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     hint: bytes = b""
 
 
-class Welcome(msgspec.Struct, frozen=True, array_like=True):
+class ServerHello(msgspec.Struct, frozen=True, array_like=True):
     """The server's part of the handshake. A `refusal` ends the channel. `proof` is computed over both messages with
     this field left empty. `time` is the server's clock."""
 
@@ -160,19 +160,19 @@ class Welcome(msgspec.Struct, frozen=True, array_like=True):
     time: TimeNs = 0
 
 
-class Offset(msgspec.Struct, frozen=True):
+class ClockOffset(msgspec.Struct, frozen=True):
     """How far the server's clock is `ahead` of the client's. The `error` is half of the round-trip time."""
 
     ahead: DurationNs
     error: DurationNs
 
 
-NO_OFFSET = Offset(0, 0)
+NO_OFFSET = ClockOffset(0, 0)
 _encode = msgspec.msgpack.Encoder().encode
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
-class Channel(Generic[In]):
+class RpcChannel(Generic[In]):
     """An established channel. `peer` is the authenticated name of the other node, and `offset` is the server's clock as
     a client has measured it. `revoked` returns whether the channel's key has been removed from the cluster."""
 
@@ -181,10 +181,10 @@ class Channel(Generic[In]):
         socket: Socket,
         peer: str,
         version: int,
-        secret: Secret,
+        secret: HandshakeSecret,
         side: str,
         message_type: Any,
-        offset: Offset = NO_OFFSET,
+        offset: ClockOffset = NO_OFFSET,
         revoked: Callable[[], bool] = lambda: False,
     ) -> None:
         other = "server" if side == "client" else "client"
@@ -193,8 +193,8 @@ class Channel(Generic[In]):
         self.offset = offset
         self._socket = socket
         self._revoked = revoked
-        self._send_cipher = secret.seal(side)
-        self._receive_cipher = secret.seal(other)
+        self._send_cipher = secret.cipher_for(side)
+        self._receive_cipher = secret.cipher_for(other)
         self._decoder: msgspec.msgpack.Decoder[list[In]] = msgspec.msgpack.Decoder(list[message_type])
         self._queue: list[bytes] = []
         self._queued_bytes = 0
@@ -213,7 +213,7 @@ class Channel(Generic[In]):
         data = _encode(message)
         self._queue.append(data)
         self._queued_bytes += len(data)
-        if self._queued_bytes > MAX_QUEUE:
+        if self._queued_bytes > MAX_QUEUE_BYTES:
             self._closed = True
         self._wake.set()
 
@@ -227,7 +227,7 @@ class Channel(Generic[In]):
         if self._revoked():
             raise ChannelError(f"the key of the channel to {self.peer} was removed")
 
-    async def write(self, gather: float = 0.0) -> None:
+    async def write(self, batch_delay_seconds: float = 0.0) -> None:
         """Send queued messages until the channel ends, and then raise ChannelError."""
         try:
             while not self._closed:
@@ -240,8 +240,8 @@ class Channel(Generic[In]):
                     await self._socket.send_bytes(frame)
                     # After a small frame with several messages, more are likely to follow. Batching them saves both
                     # ends work.
-                    if gather and several and len(frame) < SHORT:
-                        await asyncio.sleep(gather)
+                    if batch_delay_seconds and several and len(frame) < SMALL_FRAME_BYTES:
+                        await asyncio.sleep(batch_delay_seconds)
         except (ConnectionError, RuntimeError) as error:
             raise ChannelError(f"{self.peer} is gone: {error}") from error
         finally:
@@ -252,14 +252,14 @@ class Channel(Generic[In]):
     def _take_frame(self) -> bytes:
         size = count = 0
         for data in self._queue:
-            if count and (size + len(data) > MAX_FRAME // 2 or count == 0xFFFF):
+            if count and (size + len(data) > MAX_FRAME_BYTES // 2 or count == 0xFFFF):
                 break
             size, count = size + len(data), count + 1
         body = b"".join(self._queue[:count])
         del self._queue[:count]
         self._queued_bytes -= size
         frame = b"\xdc" + count.to_bytes(2, "big") + body  # msgpack's array of up to 65,535 members
-        return frame if self._send_cipher is None else self._send_cipher.close(frame)
+        return frame if self._send_cipher is None else self._send_cipher.encrypt(frame)
 
     async def receive(self) -> AsyncGenerator[list[In]]:
         """Yield the messages of each frame that the peer sends. Raises ChannelError when the channel ends."""
@@ -272,13 +272,15 @@ class Channel(Generic[In]):
                 raise ChannelError(f"{self.peer} hung up")
             self.check_key()
             try:
-                data = frame.data if self._receive_cipher is None else self._receive_cipher.open(frame.data)
+                data = frame.data if self._receive_cipher is None else self._receive_cipher.decrypt(frame.data)
                 yield self._decoder.decode(data)
-            except (Unauthenticated, *_DECODE_ERRORS) as error:
+            except (AuthenticationError, *_DECODE_ERRORS) as error:
                 raise ChannelError(f"{self.peer} sent an invalid message: {error}") from error
 
 
-async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather: float = 0.0) -> None:
+async def run_channel(
+    channel: RpcChannel[In], handle: Callable[[In], None], *, batch_delay_seconds: float = 0.0
+) -> None:
     """Send queued messages and pass received ones to `handle`, until either fails. Raises ChannelError."""
 
     async def read() -> None:
@@ -286,9 +288,13 @@ async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather
             for message in messages:
                 handle(message)
 
-    tasks = [asyncio.create_task(channel.write(gather)), asyncio.create_task(read())]
+    tasks = [asyncio.create_task(channel.write(batch_delay_seconds)), asyncio.create_task(read())]
     try:
-        while not (done := (await asyncio.wait(tasks, timeout=KEY_CHECK, return_when=asyncio.FIRST_COMPLETED))[0]):
+        while not (
+            done := (
+                await asyncio.wait(tasks, timeout=KEY_CHECK_INTERVAL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            )[0]
+        ):
             channel.check_key()
         for task in done:
             task.result()
@@ -299,7 +305,7 @@ async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather
 
 
 @asynccontextmanager
-async def one_by_one(channel: Channel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
+async def message_stream(channel: RpcChannel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
     """Yield the peer's messages, to be read one at a time, and send queued ones during the block. Reading raises
     ChannelError, also if sending has failed."""
 
@@ -317,39 +323,41 @@ async def one_by_one(channel: Channel[In]) -> AsyncGenerator[AsyncGenerator[In]]
         await asyncio.gather(writing, return_exceptions=True)
 
 
-async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Keys, message_type: Any) -> Channel[Any]:
+async def client_handshake(
+    socket: ClientWebSocketResponse, kind: str, node: str, keys: KeyProvider, message_type: Any
+) -> RpcChannel[Any]:
     """Perform the client's handshake. `message_type` is the union of what the server may send. Raises ChannelError."""
-    key, nonce = primary(keys()), os.urandom(NONCE_BYTES)
-    hello = _encode(Hello(kind, PROTOCOL_OLDEST, PROTOCOL_NEWEST, node, nonce, hint(key, nonce)))
+    key, nonce = primary_key(keys()), os.urandom(NONCE_BYTES)
+    hello = _encode(ClientHello(kind, PROTOCOL_OLDEST, PROTOCOL_NEWEST, node, nonce, key_hint(key, nonce)))
     sent_at = time.time_ns()
     await socket.send_bytes(hello)
-    welcome = _decode(await _receive_handshake_frame(socket), Welcome)
+    welcome = _decode(await _receive_handshake_frame(socket), ServerHello)
     error = abs(time.time_ns() - sent_at) // 2
     if welcome.refusal:
         raise ChannelError(f"rejected: {welcome.refusal}")
-    secret = Secret(key, hello + _encode(msgspec.structs.replace(welcome, proof=b"")))
+    secret = HandshakeSecret(key, hello + _encode(msgspec.structs.replace(welcome, proof=b"")))
     try:
-        secret.check("server", welcome.proof)
-    except Unauthenticated as error:
+        secret.verify_proof("server", welcome.proof)
+    except AuthenticationError as error:
         raise ChannelError(str(error)) from error
     await socket.send_bytes(secret.proof("client"))
-    offset = Offset(welcome.time - sent_at - error, error)
-    return Channel(
+    offset = ClockOffset(welcome.time - sent_at - error, error)
+    return RpcChannel(
         socket, welcome.node, welcome.version, secret, "client", message_type, offset, _revocation_check(key, keys)
     )
 
 
-async def answer(
+async def server_handshake(
     socket: web.WebSocketResponse,
     kind: str,
     node: str,
-    keys: Keys,
+    keys: KeyProvider,
     message_type: Any,
     clock: Callable[[], TimeNs] = time.time_ns,
-) -> Channel[Any]:
+) -> RpcChannel[Any]:
     """Perform the server's handshake. Raises ChannelError."""
     raw = await _receive_handshake_frame(socket)
-    hello = _decode(raw, Hello)
+    hello = _decode(raw, ClientHello)
     version = min(hello.newest, PROTOCOL_NEWEST)
     refusal = ""
     if hello.kind != kind:
@@ -357,26 +365,26 @@ async def answer(
     elif version < max(hello.oldest, PROTOCOL_OLDEST):
         ours, theirs = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}", f"{hello.oldest}-{hello.newest}"
         refusal = f"protocol versions {theirs} are not supported here, only {ours}"
-    welcome = Welcome(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
-    key = hinted_key(keys(), hello.hint, hello.nonce)
-    secret = Secret(key, raw + _encode(welcome))
+    welcome = ServerHello(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
+    key = find_hinted_key(keys(), hello.hint, hello.nonce)
+    secret = HandshakeSecret(key, raw + _encode(welcome))
     await socket.send_bytes(_encode(msgspec.structs.replace(welcome, proof=secret.proof("server"))))
     if refusal:
         raise ChannelError(f"rejected {hello.node[:100]!r}: {refusal}")
     try:
         proof = await _receive_handshake_frame(socket)
     except ChannelError as error:
-        if hello.hint != hint(key, hello.nonce):  # such a client hangs up when it has checked this side's proof
-            raise UnknownKey(hello.node) from error
+        if hello.hint != key_hint(key, hello.nonce):  # such a client hangs up when it has checked this side's proof
+            raise UnknownKeyError(hello.node) from error
         raise
     try:
-        secret.check("client", proof)
-    except Unauthenticated as error:
+        secret.verify_proof("client", proof)
+    except AuthenticationError as error:
         raise ChannelError(f"{hello.node[:100]!r}: {error}") from error
-    return Channel(socket, hello.node, version, secret, "server", message_type, revoked=_revocation_check(key, keys))
+    return RpcChannel(socket, hello.node, version, secret, "server", message_type, revoked=_revocation_check(key, keys))
 
 
-def _revocation_check(key: bytes | None, keys: Keys) -> Callable[[], bool]:
+def _revocation_check(key: bytes | None, keys: KeyProvider) -> Callable[[], bool]:
     return lambda: key is not None and key not in keys()
 
 
@@ -385,7 +393,7 @@ T = TypeVar("T")
 
 async def _receive_handshake_frame(socket: Socket) -> bytes:
     try:
-        async with asyncio.timeout(GREETING):
+        async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
             frame = await socket.receive()
     except TimeoutError:
         raise ChannelError("the peer did not greet in time") from None

@@ -20,19 +20,19 @@ from aiohttp import (
 )
 
 from dkronpy.cluster.rpc.channel import ChannelError
-from dkronpy.cluster.rpc.tls import NO_CERTIFICATE, Tls
+from dkronpy.cluster.rpc.tls import NO_CERTIFICATE_STATUS, RpcTls
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-from dkronpy.util.tls.outgoing import reason
+from dkronpy.util.tls.outgoing import explain_connection_error
 
 log = logging.getLogger(__name__)
 
-CLOSING = ClientWSTimeout(ws_close=1.0)
+CLOSE_TIMEOUT = ClientWSTimeout(ws_close=1.0)
 
 Dial = Callable[[str, ssl.SSLContext | bool], Awaitable[ClientWebSocketResponse]]
 """A function that opens a WebSocket, given the URL scheme and the TLS context."""
 
 
-class WrongPeer(ChannelError):
+class WrongPeerError(ChannelError):
     """The address belongs to a different node of the cluster than expected."""
 
 
@@ -43,7 +43,7 @@ def open_session() -> ClientSession:
 
 
 @asynccontextmanager
-async def answered_within(seconds: float, *, too_old: str) -> AsyncGenerator[None]:
+async def rpc_timeout(seconds: float, *, unsupported_message: str) -> AsyncGenerator[None]:
     """Limit the time of an RPC, and turn its failures into a ConnectionError with a message for users.
     `unsupported_message` is used if the other node's release lacks the service."""
     try:
@@ -52,14 +52,14 @@ async def answered_within(seconds: float, *, too_old: str) -> AsyncGenerator[Non
     except (ChannelError, ClientError, OSError) as error:
         is_unsupported = isinstance(error, WSServerHandshakeError) and error.status == 404
         raise ConnectionError(
-            too_old if is_unsupported else str(error) or f"no answer within {seconds:.0f} s"
+            unsupported_message if is_unsupported else str(error) or f"no answer within {seconds:.0f} s"
         ) from error
 
 
 class Dialer:
     """Opens WebSockets to other nodes. Nothing else may use `session`."""
 
-    def __init__(self, session: ClientSession, tls: Tls | None = None) -> None:
+    def __init__(self, session: ClientSession, tls: RpcTls | None = None) -> None:
         self._session = session
         self._tls = tls
         self._plaintext_addresses: set[str] = set()
@@ -67,7 +67,7 @@ class Dialer:
 
     @asynccontextmanager
     async def connect(
-        self, address: str, path: str, *, longest: int, heartbeat: float | None = None
+        self, address: str, path: str, *, max_frame_bytes: int, heartbeat_seconds: float | None = None
     ) -> AsyncGenerator[ClientWebSocketResponse]:
         """Open a WebSocket to `path` at `host:port`. With `heartbeat_seconds`, send pings at this interval, and close
         if one is not answered within half of it. Raises ChannelError, ClientError or OSError."""
@@ -80,9 +80,9 @@ class Dialer:
             return await self._session.ws_connect(
                 f"{scheme}://{authority}{path}",
                 ssl=context,
-                max_msg_size=longest,
-                heartbeat=heartbeat,
-                timeout=CLOSING,
+                max_msg_size=max_frame_bytes,
+                heartbeat=heartbeat_seconds,
+                timeout=CLOSE_TIMEOUT,
             )
 
         async with await self._dial_preferring_tls(address, dial) as socket:
@@ -114,7 +114,7 @@ class Dialer:
         try:
             return await dial("http", True)
         except WSServerHandshakeError as error:
-            if error.status == NO_CERTIFICATE:
+            if error.status == NO_CERTIFICATE_STATUS:
                 raise ChannelError(f"{address} requires TLS: give this node a certificate that it accepts") from error
             raise
 
@@ -124,4 +124,4 @@ def _describe_tls_error(error: Exception) -> str:
         return "it closed the connection: it may have rejected this node's certificate"
     if not isinstance(error, ClientConnectorError):
         return str(error)
-    return reason(error.os_error)
+    return explain_connection_error(error.os_error)

@@ -16,8 +16,17 @@ from typing import Any
 
 from aiohttp import web
 
-from dkronpy.cluster.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, UnknownKey, answer, greet, one_by_one
-from dkronpy.cluster.rpc.dialer import Dialer, WrongPeer
+from dkronpy.cluster.rpc.channel import (
+    MAX_FRAME_BYTES,
+    ChannelError,
+    KeyProvider,
+    RpcChannel,
+    UnknownKeyError,
+    client_handshake,
+    message_stream,
+    server_handshake,
+)
+from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
 from dkronpy.cluster.rpc.tls import Handler, websocket_handler
 from dkronpy.core.values.units import TimeNs
 
@@ -31,7 +40,7 @@ class RpcEndpoint:
     path: str
     request_type: Any
     response_type: Any
-    max_frame_bytes: int = MAX_FRAME
+    max_frame_bytes: int = MAX_FRAME_BYTES
     heartbeat_seconds: float | None = None
     """The interval of WebSocket pings, with which a long-lived connection detects a dead peer."""
 
@@ -43,8 +52,8 @@ class RpcEndpoint:
     def channel_handler(
         self,
         name: str,
-        keys: Keys,
-        serve: Callable[[Channel[Any]], Awaitable[None]],
+        keys: KeyProvider,
+        serve: Callable[[RpcChannel[Any]], Awaitable[None]],
         *,
         on_unknown_key: Callable[[str, str], None] | None = None,
         on_end: Callable[[Exception], None] | None = None,
@@ -58,9 +67,9 @@ class RpcEndpoint:
         async def accept(socket: web.WebSocketResponse) -> None:
             host, *_ = socket.get_extra_info("peername") or ["an unknown address"]
             try:
-                await serve(await answer(socket, self._kind, name, keys, self.request_type, clock))
+                await serve(await server_handshake(socket, self._kind, name, keys, self.request_type, clock))
             except (ChannelError, OSError) as error:  # A caller that simply hangs up causes a ChannelError too.
-                if isinstance(error, UnknownKey) and on_unknown_key is not None:
+                if isinstance(error, UnknownKeyError) and on_unknown_key is not None:
                     on_unknown_key(error.claimed_name, host)
                 elif on_end is not None:
                     on_end(error)
@@ -72,7 +81,7 @@ class RpcEndpoint:
     def request_handler(
         self,
         name: str,
-        keys: Keys,
+        keys: KeyProvider,
         respond: Callable[[Any], object],
         *,
         timeout_seconds: float | None = None,
@@ -81,8 +90,8 @@ class RpcEndpoint:
         """Return an aiohttp handler that answers each request with the result of `respond`, which may be a coroutine
         function. The connection is closed `timeout_seconds` after the handshake."""
 
-        async def serve(channel: Channel[Any]) -> None:
-            async with asyncio.timeout(timeout_seconds), one_by_one(channel) as requests:
+        async def serve(channel: RpcChannel[Any]) -> None:
+            async with asyncio.timeout(timeout_seconds), message_stream(channel) as requests:
                 async for request in requests:
                     response = respond(request)
                     channel.send(await response if inspect.isawaitable(response) else response)
@@ -94,24 +103,28 @@ class RpcEndpoint:
         self,
         dialer: Dialer,
         name: str,
-        keys: Keys,
+        keys: KeyProvider,
         address: str,
         peer: str | None = None,
         timeout_seconds: float | None = None,
-    ) -> AsyncGenerator[Channel[Any]]:
+    ) -> AsyncGenerator[RpcChannel[Any]]:
         """Open a channel to `address`, and check that the node there is named `peer`. The timeout only applies until
         the handshake is done. Raises ChannelError, ClientError or OSError."""
-        opening = dialer.connect(address, self.path, longest=self.max_frame_bytes, heartbeat=self.heartbeat_seconds)
+        opening = dialer.connect(
+            address, self.path, max_frame_bytes=self.max_frame_bytes, heartbeat_seconds=self.heartbeat_seconds
+        )
         async with asyncio.timeout(timeout_seconds) as timeout, opening as socket:
-            channel = await greet(socket, self._kind, name, keys, self.response_type)
+            channel = await client_handshake(socket, self._kind, name, keys, self.response_type)
             if peer is not None and channel.peer != peer:
-                raise WrongPeer(f"{address} is {channel.peer}, not {peer}")
+                raise WrongPeerError(f"{address} is {channel.peer}, not {peer}")
             timeout.reschedule(None)
             yield channel
 
-    async def call(self, dialer: Dialer, name: str, keys: Keys, peer: str, address: str, request: object = None) -> Any:
+    async def call(
+        self, dialer: Dialer, name: str, keys: KeyProvider, peer: str, address: str, request: object = None
+    ) -> Any:
         """Send one request to the node named `peer`, and return the response. Raises the same errors as `connect`."""
         async with self.connect(dialer, name, keys, address, peer) as channel:
             channel.send(request)
-            async with one_by_one(channel) as responses:
+            async with message_stream(channel) as responses:
                 return await anext(responses)

@@ -15,8 +15,8 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
 from dkronpy import __version__
 from dkronpy.util.tls.outgoing import default_context
-from dkronpy.util.tls.pem import BadCertificate, PemFile, check_dates
-from dkronpy.util.tls.port import Expiry, Renewed
+from dkronpy.util.tls.pem import BadCertificateError, PemFile, check_validity_period
+from dkronpy.util.tls.port import CertificateExpiry, CertificateReloader
 
 # ---- Checks a node's certificate files as other nodes will. Each node is both client and server, so an in-memory TLS
 # connection with itself shows whether others will accept the files.
@@ -42,43 +42,43 @@ class RpcTlsFiles:
 
 
 @dataclass(frozen=True)
-class Credentials:
+class RpcCredentials:
     """The TLS contexts of a node, and when its certificate and the authority that signed it expire."""
 
     server: ssl.SSLContext
     client: ssl.SSLContext
-    expiries: tuple[Expiry, Expiry]
+    expiries: tuple[CertificateExpiry, CertificateExpiry]
 
 
-def check(files: RpcTlsFiles) -> Credentials:
+def load_credentials(files: RpcTlsFiles) -> RpcCredentials:
     """Read and check the files. Raises BadCertificateError."""
     try:
         return _validate_files(files)
     except (OSError, ValueError, UnsupportedAlgorithm) as error:
-        raise BadCertificate(f"{files} can't be used: {error}") from error
+        raise BadCertificateError(f"{files} can't be used: {error}") from error
 
 
-def _validate_files(files: RpcTlsFiles) -> Credentials:
+def _validate_files(files: RpcTlsFiles) -> RpcCredentials:
     chain, authorities = files.certificate.certificates(), files.authority.certificates()
-    check_dates(f"{files.certificate}: the certificate", chain[0])
+    check_validity_period(f"{files.certificate}: the certificate", chain[0])
     files.key.check_key_of(files.certificate, chain[0])
     signers = [authority for authority in authorities if any(_is_issued_by(link, authority) for link in chain)]
     if not signers:
-        raise BadCertificate(
+        raise BadCertificateError(
             f"{files.certificate} was not signed by an authority in {files.authority}:"
             " add that authority there, or the intermediate certificates to rpc-cert-file"
         )
     signer = max(signers, key=lambda authority: authority.not_valid_after_utc)
-    check_dates(f"{files.authority}: the authority of this node's certificate", signer)
+    check_validity_period(f"{files.authority}: the authority of this node's certificate", signer)
     server, client = _create_contexts(files)
     _try_handshake(files, server, client)
     authority = f"the authority of the RPC certificates, in {files.authority.path},"
-    return Credentials(
+    return RpcCredentials(
         server,
         client,
         (
-            Expiry("node", f"the RPC certificate {files.certificate.path}", chain[0].not_valid_after_utc),
-            Expiry("authority", authority, signer.not_valid_after_utc),
+            CertificateExpiry("node", f"the RPC certificate {files.certificate.path}", chain[0].not_valid_after_utc),
+            CertificateExpiry("authority", authority, signer.not_valid_after_utc),
         ),
     )
 
@@ -106,7 +106,7 @@ def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLCo
                 except ssl.SSLWantReadError:
                     pass
     except ssl.SSLCertVerificationError as error:
-        raise BadCertificate(_describe_verify_error(files, error)) from error
+        raise BadCertificateError(_describe_verify_error(files, error)) from error
 
 
 def _describe_verify_error(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
@@ -131,12 +131,12 @@ def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) ->
 PROTOCOL_OLDEST, PROTOCOL_NEWEST = 1, 1
 """Versions of the RPC protocol that this release speaks."""
 
-HELLO = "/hello"
+HELLO_PATH = "/hello"
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def build(node: str) -> web.Application:
+def build_rpc_app(node: str) -> web.Application:
     """Return the application of the RPC port of the node with this name."""
 
     async def hello(_: web.Request) -> web.Response:
@@ -145,7 +145,7 @@ def build(node: str) -> web.Application:
         )
 
     app = web.Application()
-    app.router.add_get(HELLO, hello)
+    app.router.add_get(HELLO_PATH, hello)
     return app
 
 
@@ -173,10 +173,10 @@ def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]],
 # ---- TLS between nodes. Each end shows a certificate signed by the cluster's own authority. Names in certificates are
 # not checked: the handshake of a channel proves which node it is.
 
-NO_CERTIFICATE = 403
+NO_CERTIFICATE_STATUS = 403
 
 
-class Tls(Renewed[Credentials]):
+class RpcTls(CertificateReloader[RpcCredentials]):
     """A node's TLS contexts, from the newest valid files. `optional` also allows nodes without a certificate, while a
     cluster changes to TLS."""
 
@@ -184,28 +184,28 @@ class Tls(Renewed[Credentials]):
         self, files: RpcTlsFiles, *, optional: bool = False, now: Callable[[], datetime] = lambda: datetime.now(UTC)
     ) -> None:
         """Raises BadCertificateError."""
-        super().__init__("RPC", files.read, lambda: check(files), now)
+        super().__init__("RPC", files.read, lambda: load_credentials(files), now)
         self.optional = optional
 
     @property
     def accepting(self) -> ssl.SSLContext:
         """The context for connections that are accepted."""
-        return self._held.server
+        return self._certificates.server
 
     @property
     def connecting(self) -> ssl.SSLContext:
         """The context for connections that this node opens."""
-        return self._held.client
+        return self._certificates.client
 
     def refusal(self, request: web.Request) -> web.Response | None:
         """Return None if the caller is admitted, or else the response for a caller without a certificate. Such callers
         only learn that this node is alive, which is enough for health probes."""
         if self.optional or request.get_extra_info("peercert"):
             return None
-        if request.path == HELLO:
+        if request.path == HELLO_PATH:
             return web.json_response({"alive": True})
         return web.json_response(
-            {"error": "only nodes with a certificate of this cluster are allowed"}, status=NO_CERTIFICATE
+            {"error": "only nodes with a certificate of this cluster are allowed"}, status=NO_CERTIFICATE_STATUS
         )
 
     def warnings(self) -> list[str]:
@@ -215,7 +215,7 @@ class Tls(Renewed[Credentials]):
         return warnings
 
 
-def load(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> Tls:
+def load_rpc_tls(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> RpcTls:
     """Load PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities.
     Raises BadCertificateError."""
-    return Tls(RpcTlsFiles(certificate, key, authority), optional=optional)
+    return RpcTls(RpcTlsFiles(certificate, key, authority), optional=optional)

@@ -12,8 +12,8 @@ from dkronpy.core.values.fields import Duration, List, Text, Time
 from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_BLACKOUTS: Final = 20
-MAX_DAYS: Final = 1000
-MAX_ICALENDAR: Final = 10_000_000
+MAX_CALENDAR_DAY_ENTRIES: Final = 1000
+MAX_ICALENDAR_CHARS: Final = 10_000_000
 """Servers shorten a long `icalendar` text before they store it."""
 
 
@@ -36,9 +36,9 @@ class Blackout(Document, frozen=True, gc=False, omit_defaults=True):
         if self.start is not None and self.end is not None and self.start >= self.end:
             raise ValueError("must end after it starts")
 
-    def document(self) -> dict[str, Any]:
+    def to_document(self) -> dict[str, Any]:
         """Return only `start` and `end` for a one-off blackout, and only the other fields for a recurring one."""
-        document = super().document()
+        document = super().to_document()
         if self.start is not None and self.end is not None:
             names = ["start", "end"]
         else:
@@ -57,20 +57,20 @@ class Calendar(Document, frozen=True, gc=False, omit_defaults=True):
     timezone: Text = ""
     all_jobs: bool = False
     """Whether it applies to every job, or only to those that name it."""
-    days: Annotated[List[_ShortText], Field(max_length=MAX_DAYS)] = ()
+    days: Annotated[List[_ShortText], Field(max_length=MAX_CALENDAR_DAY_ENTRIES)] = ()
     """`2026-12-24`, `2026-12-24..2027-01-02`, or `12-25` of every year."""
     holidays: Annotated[List[_ShortText], Field(max_length=20)] = ()
     """Countries, optionally with a region: `DE` or `DE-BY`."""
     holiday_days: Annotated[tuple[str, ...], READ_ONLY] = ()
     """The dates of `holidays`, computed when the calendar is written, so that every server excludes the same days."""
-    icalendar: Annotated[str, Field(max_length=MAX_ICALENDAR)] = ""
+    icalendar: Annotated[str, Field(max_length=MAX_ICALENDAR_CHARS)] = ""
     """The text of an iCalendar file. Jobs do not run during its events."""
     blackouts: Blackouts = ()
 
 
 def calendar_document(name: str, calendar: Calendar) -> dict[str, Any]:
     """Return a calendar as JSON values, with its name and the days of its public holidays."""
-    document = calendar.document() | {"name": name, "holiday_days": list(calendar.holiday_days)}
+    document = calendar.to_document() | {"name": name, "holiday_days": list(calendar.holiday_days)}
     return {field: document[field] for field in ("name", *Calendar.__struct_fields__)}
 
 

@@ -8,9 +8,9 @@ import msgspec
 
 from dkronpy.core.values.units import SECOND, TimeNs
 
-TAG: Final = "dkron_timezone"
+TIMEZONE_TAG: Final = "dkron_timezone"
 """The gossip tag in which a server announces its host's time zone."""
-KEPT: Final = 20
+MAX_ZONE_PERIODS: Final = 20
 
 
 class ZonePeriod(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -33,7 +33,7 @@ class ClusterZone(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
 
     @classmethod
-    def named(cls, name: str) -> ClusterZone | None:
+    def from_name(cls, name: str) -> ClusterZone | None:
         """Return the record of a cluster that has always had this zone; None if the name is empty."""
         return cls((ZonePeriod(name),)) if name else None
 
@@ -47,8 +47,8 @@ class ClusterZone(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """A copy that no longer follows the time zone of a server's host."""
         return msgspec.structs.replace(self, follows="")
 
-    def changed(self, name: str, rule: str, now: TimeNs, *, by: str) -> ClusterZone:
+    def with_zone(self, name: str, rule: str, now: TimeNs, *, by: str) -> ClusterZone:
         """Return a copy in which the given zone applies from the next whole second after `now`."""
         since = (now // SECOND + 1) * SECOND
         earlier = [period for period in self.periods if period.since < since]
-        return ClusterZone((*earlier, ZonePeriod(name, rule, since))[-KEPT:], self.follows, by)
+        return ClusterZone((*earlier, ZonePeriod(name, rule, since))[-MAX_ZONE_PERIODS:], self.follows, by)

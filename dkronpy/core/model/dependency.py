@@ -10,13 +10,13 @@ from pydantic import Field, GetJsonSchemaHandler
 from pydantic_core import CoreSchema
 
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import CHOICE, MAX_TEXT, Duration, List
+from dkronpy.core.values.fields import CHOICE, MAX_TEXT_CHARS, Duration, List
 from dkronpy.core.values.units import DAY, SECOND
 
 MAX_PARENTS: Final = 20
 
 
-class Outcome(StrEnum):
+class ParentOutcome(StrEnum):
     """The way in which a parent's run must end to start the dependent job."""
 
     SUCCESS = "success"
@@ -26,11 +26,11 @@ class Outcome(StrEnum):
     COMPLETION = "completion"
     """The parent ran, with any result."""
 
-    def met(self, *, success: bool) -> bool:
-        return self is Outcome.COMPLETION or success is (self is Outcome.SUCCESS)
+    def is_met(self, *, success: bool) -> bool:
+        return self is ParentOutcome.COMPLETION or success is (self is ParentOutcome.SUCCESS)
 
 
-class Require(StrEnum):
+class RequiredParents(StrEnum):
     """Whether a run needs all of the job's parents, or just one."""
 
     ALL = "all"
@@ -42,29 +42,29 @@ class Require(StrEnum):
 class Parent(Document, frozen=True, gc=False, omit_defaults=True):
     """A parent and the outcome that its run must have. Users may write just the name, which means success."""
 
-    job: Annotated[str, Field(min_length=1, max_length=MAX_TEXT)]
-    on: Annotated[Outcome, CHOICE] = Outcome.SUCCESS
+    job: Annotated[str, Field(min_length=1, max_length=MAX_TEXT_CHARS)]
+    on: Annotated[ParentOutcome, CHOICE] = ParentOutcome.SUCCESS
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         return {"job": data} if isinstance(data, str) else data
 
     @classmethod
     def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        return {"oneOf": [{"type": "string", "minLength": 1, "maxLength": MAX_TEXT}, handler(schema)]}
+        return {"oneOf": [{"type": "string", "minLength": 1, "maxLength": MAX_TEXT_CHARS}, handler(schema)]}
 
 
 class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     """The parents of a job, and how their runs start it."""
 
     parents: Annotated[List[Parent], Field(max_length=MAX_PARENTS, json_schema_extra={"minItems": 1})]
-    require: Annotated[Require, CHOICE] = Require.ALL
+    require: Annotated[RequiredParents, CHOICE] = RequiredParents.ALL
     """`all`: one run of each parent together start one run. `any`: each run of a parent starts one."""
     window: Duration = DAY
     """With `all`: how far apart the parents' runs may end to count together."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         return {"parents": data} if isinstance(data, (str, list)) else data
 
     def check(self) -> None:
@@ -80,10 +80,10 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
         return tuple(parent.job for parent in self.parents)
 
     @property
-    def alone(self) -> bool:
-        return self.require is Require.ANY or len(self.parents) == 1
+    def needs_only_one_parent(self) -> bool:
+        return self.require is RequiredParents.ANY or len(self.parents) == 1
 
-    def condition(self, parent: str) -> Outcome | None:
+    def required_outcome(self, parent: str) -> ParentOutcome | None:
         """Return the outcome that this parent's run must have; None if the job does not depend on it."""
         return next((each.on for each in self.parents if each.job == parent), None)
 
@@ -91,7 +91,7 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
 # ---- The graph of jobs and their parents: ancestors, loops, and an order in which parents come first.
 
 
-class LoopError(ValueError):
+class DependencyLoopError(ValueError):
     """Raised for jobs that would start each other forever. `path` leads from a job through its dependents back to
     it."""
 
@@ -100,17 +100,17 @@ class LoopError(ValueError):
         self.path = tuple(path)
 
 
-def ancestors(name: str, parents: Callable[[str], Collection[str]], most: int | None = None) -> list[str]:
+def find_ancestors(name: str, parents: Callable[[str], Collection[str]], limit: int | None = None) -> list[str]:
     """Return a job's ancestors, the nearest first, and stop searching once `limit` are found. `parents` returns the
     parents of a job, or nothing for an unknown job. Raises DependencyLoopError if the job is its own ancestor."""
     children: dict[str, str] = {}
     queue = [name]
     for job in queue:
-        if most is not None and len(queue) > most:
+        if limit is not None and len(queue) > limit:
             break
         for parent in parents(job):
             if parent == name:
-                raise LoopError([name, *_path_to_descendant(job, name, children)])
+                raise DependencyLoopError([name, *_path_to_descendant(job, name, children)])
             if parent not in children:
                 children[parent] = job
                 queue.append(parent)
@@ -124,7 +124,7 @@ def _path_to_descendant(job: str, name: str, children: Mapping[str, str]) -> lis
     return path
 
 
-def generations(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
+def topological_layers(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
     """Group jobs into layers so that each job comes after its parents. `jobs` maps each job to its parents, and parents
     that are not in `jobs` are ignored. Raises DependencyLoopError."""
     remaining = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
@@ -145,7 +145,7 @@ def generations(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
                     next_layer.append(child)
         layer = next_layer
     if remaining:
-        raise LoopError(_find_loop(remaining))
+        raise DependencyLoopError(_find_loop(remaining))
     return layers
 
 

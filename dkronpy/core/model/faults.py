@@ -28,10 +28,10 @@ class Fault(msgspec.Struct, frozen=True):
     """One sentence that names no job. It becomes the subject of a mail."""
     details: str
     """What the fault means, and how to fix it."""
-    patience: float = 0.0
+    alarm_after_seconds: float = 0.0
     node: str = ""
     """The name of the unreachable node, if that is the fault."""
-    live: bool = False
+    updates_alarm: bool = False
     """Whether the text of an open alarm is updated when `details` change."""
 
     @property
@@ -56,11 +56,11 @@ class HealthCheck:
 
     name: str
     raised_by: RaisedBy = RaisedBy.LEADER
-    repaired: str = "The alarm {name} has ended"
-    repaired_of: Mapping[str, str] = field(default_factory=dict)
-    of_nodes: bool = True
+    resolved_text: str = "The alarm {name} has ended"
+    resolved_text_by_subject: Mapping[str, str] = field(default_factory=dict)
+    subject_is_node: bool = True
     """An alarm whose subject is a node also ends when the node is removed."""
-    other_ends: Mapping[str, Callable[[str, TimeNs], bool]] = field(default_factory=dict)
+    other_end_texts: Mapping[str, Callable[[str, TimeNs], bool]] = field(default_factory=dict)
     """The texts for an alarm that ends although the fault was not fixed. Each text maps to its condition, which is
     called with the alarm's subject and start time."""
 
@@ -79,15 +79,15 @@ class NodeCheck(HealthCheck):
     raised_by: RaisedBy = RaisedBy.LEADER_OR_DEPUTY
     probe: Callable[[], Sequence[str]] = tuple
     """Returns the messages that the servers collect. A fault that only other nodes can see needs no probe."""
-    one: str
-    several: str
+    single_node_title: str
+    multi_node_title: str
     advice: str = ""
     """The text that follows the node's own messages in the alarm."""
     causes: tuple[str, ...] = ()
     """The names of checks that can explain this fault. If one of them fails too, its alarm reports both faults."""
-    few: int = 3
+    max_separate_alarms: int = 3
     """If more nodes than this have the fault, they share one alarm."""
-    pressing: bool = False
+    is_urgent: bool = False
     """Whether the alarm is raised as soon as the fault's cause can be known, without further delay."""
 
 

@@ -15,44 +15,41 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, Wit
 
 from dkronpy.core.model.calendar import Blackouts
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job_state import Adoption as Adoption  # MOVED
-from dkronpy.core.model.job_state import Early as Early  # MOVED
-from dkronpy.core.model.job_state import JobState as JobState  # MOVED
-from dkronpy.core.model.job_state import JobStatus as JobStatus  # MOVED
-from dkronpy.core.model.job_state import Leftovers as Leftovers  # MOVED
-from dkronpy.core.model.job_state import last_of as last_of  # MOVED
-from dkronpy.core.model.outage import Notify
-from dkronpy.core.model.parameter import Parameter, faults
-from dkronpy.core.model.retention import Kept
-from dkronpy.core.options.executors import BUILT_IN, EXTERNAL
-from dkronpy.core.options.hidden_options import shown_options
+from dkronpy.core.model.job_state import (
+    JobState,
+)
+from dkronpy.core.model.outage import NotifySettings
+from dkronpy.core.model.parameter import Parameter, find_parameter_problems
+from dkronpy.core.model.retention import JobRetention
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
+from dkronpy.core.options.hidden_options import mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import (
     CHOICE,
-    MAX_ENTRIES,
+    MAX_MAP_ENTRIES,
     Env,
     GroupName,
-    Key,
     List,
     LongText,
+    MapKey,
     Name,
     Seconds,
     SpecError,
     Text,
-    Texts,
+    TextMap,
     Time,
-    Values,
+    ValueMap,
     WholeSeconds,
-    validated,
+    parse_document,
 )
 from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_RETRIES: Final = 100
-MAX_QUEUE: Final = 1000
+MAX_QUEUED_RUNS: Final = 1000
 MAX_SCHEDULES: Final = 20
-MAX_GROUPS: Final = 10
-TIMING: Final = (
+MAX_CONCURRENCY_GROUPS: Final = 10
+TIMING_FIELDS: Final = (
     "timezone", "schedule", "schedules", "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at",
     "expires_at",
 )  # fmt: skip
@@ -97,7 +94,7 @@ class RetryTarget(StrEnum):
     """On any matching node, even if the first node disappeared. The job then runs at least once."""
 
 
-class Hash(StrEnum):
+class HashMethod(StrEnum):
     """How pseudo-random values, such as that of `H` in a cron field, are derived from the job's name."""
 
     INDEPENDENT = "independent"
@@ -113,7 +110,7 @@ class Catchup(Document, frozen=True, gc=False, omit_defaults=True):
     policy: Annotated[CatchupPolicy, CHOICE] = CatchupPolicy.ALL
 
 
-class Retry(Document, frozen=True, gc=False, omit_defaults=True):
+class RetryPolicy(Document, frozen=True, gc=False, omit_defaults=True):
     """The wait before attempt n+1 is `initial * factor**(n-1)`, at most `maximum`."""
 
     initial: Seconds = SECOND
@@ -132,7 +129,7 @@ class ScheduleEntry(Document, frozen=True, gc=False, omit_defaults=True):
     """Environment variables for the runs of this schedule."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         return {"schedule": data} if isinstance(data, str) else data
 
 
@@ -151,7 +148,7 @@ def _allow_if_empty(value: Any) -> Any:
     return Concurrency.ALLOW if value == "" else value
 
 
-class Handover(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class CutoverMarker(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Marks a revision that only applies during a cutover, while the job moves to or from another scheduler."""
 
     open: bool = False
@@ -182,7 +179,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """Names of calendars that exclude fires, in addition to those that apply to all jobs."""
     blackouts: Blackouts = ()
     """Times when the job does not run."""
-    hash: Annotated[Hash, CHOICE] = Hash.INDEPENDENT
+    hash: Annotated[HashMethod, CHOICE] = HashMethod.INDEPENDENT
     """How `H` in a schedule is derived from the job's name. `dsari` also reads the whole schedule as dsari does."""
     hash_id: Text = ""
     """Replaces the name where values are derived from it. For example, the name that the job had in another system."""
@@ -191,17 +188,17 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     disabled: bool = False
     shadow: bool = False
     """Records when and where the job would run, but starts nothing and tells nobody."""
-    tags: Texts = {}
+    tags: TextMap = {}
     """The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes."""
-    metadata: Values = {}
+    metadata: ValueMap = {}
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
-    retry: Retry = Retry()
+    retry: RetryPolicy = RetryPolicy()
     parent_job: Text = ""
     """Runs the job after each success of this one. This is Dkron's way to name a single parent; `depends_on` can name
     several."""
     depends_on: Dependency | None = None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
-    processors: Annotated[dict[Key, Values], Field(max_length=MAX_ENTRIES)] = {}
+    processors: Annotated[dict[MapKey, ValueMap], Field(max_length=MAX_MAP_ENTRIES)] = {}
     """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
     `email` and `slack`."""
     concurrency: Annotated[
@@ -214,16 +211,16 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     executor: Text = ""
     """What kind of work the job is: `shell`, `http` or another of `GET /v1/executors`. `external`: the job runs
     elsewhere, and its hosts report the runs."""
-    executor_config: Values = {}
+    executor_config: ValueMap = {}
     """The executor's options, as text. Each executor has a schema of them, such as `ShellOptions`."""
     ephemeral: bool = False
     """Deletes the job after its first success."""
     starts_at: Time = None
     expires_at: Annotated[Time, AfterValidator(_validate_expiry)] = None
     catchup: Catchup = Catchup()
-    queue_limit: Annotated[int, Field(ge=1, le=MAX_QUEUE)] = 100
+    queue_limit: Annotated[int, Field(ge=1, le=MAX_QUEUED_RUNS)] = 100
     """How many of the job's runs may wait at a time, whatever they wait for."""
-    concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_GROUPS)] = ()
+    concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_CONCURRENCY_GROUPS)] = ()
     """Each run holds a place in one of these groups while it is in flight. It waits until one of them has a free
     place."""
     priority: Annotated[int, Field(ge=-100, le=100)] = 0
@@ -231,15 +228,15 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     wait_for_target: Seconds = 0
     """How long a run waits for a node with the job's tags. 0s: as long as `catchup` allows, and only if such a node is
     expected back."""
-    retention: Kept = Kept()
+    retention: JobRetention = JobRetention()
     """How much of the job's history is kept."""
-    notify: Notify = Notify()
+    notify: NotifySettings = NotifySettings()
     """Who is told about the job, and of what."""
     grace: Seconds = 60 * SECOND
     """How late a run may start before that counts as a failure. If the job runs elsewhere: how late it may report."""
     expected: Seconds = 0
     """How long a run may take before that counts as a failure. 0s: far longer than earlier runs."""
-    parameters: Annotated[List[Parameter], Field(max_length=MAX_ENTRIES)] = ()
+    parameters: Annotated[List[Parameter], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If
     the job also runs without triggers, each needs a default."""
     notes: LongText = ""
@@ -252,7 +249,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     empty_concurrency: Annotated[bool, READ_ONLY] = False
     """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
     can't read it from the store."""
-    handover: Annotated[Handover | None, READ_ONLY] = None
+    handover: Annotated[CutoverMarker | None, READ_ONLY] = None
     stored_disabled: Annotated[bool, READ_ONLY] = False
     """Only in the store: `disabled` is set just for earlier releases, which would run the job. See `storable`."""
 
@@ -265,31 +262,31 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def storable(self) -> object:
         """The value to encode for the store. Shadow jobs and jobs that await a cutover are stored as disabled, because
         releases up to 0.2.0 know neither and would run them. `__post_init__` reverses that."""
-        if self.disabled or not (self.shadow or self.waits):
+        if self.disabled or not (self.shadow or self.awaits_cutover):
             return self
         return {**msgspec.to_builtins(self), "disabled": True, "stored_disabled": True}
 
     @property
-    def waits(self) -> bool:
+    def awaits_cutover(self) -> bool:
         return self.handover is not None and self.handover.open
 
     @property
-    def scheduled(self) -> bool:
+    def is_scheduled(self) -> bool:
         """Whether the leader follows the job's schedule."""
-        return not (self.disabled or self.parent_job or self.depends_on is not None or self.waits)
+        return not (self.disabled or self.parent_job or self.depends_on is not None or self.awaits_cutover)
 
-    def document(self, before: Job | None = None) -> dict[str, Any]:
+    def to_document(self, before: Job | None = None) -> dict[str, Any]:
         """Return the definition without secret options, but mark the secrets that differ from those in `before`."""
-        document = super().document()
-        if self.processors or self.executor not in BUILT_IN:
-            document.update(shown_options(self, before or self))
+        document = super().to_document()
+        if self.processors or self.executor not in BUILT_IN_EXECUTORS:
+            document.update(mask_hidden_options(self, before or self))
         if self.empty_concurrency:
             document["concurrency"] = ""
         return document
 
     @property
-    def external(self) -> bool:
-        return self.executor == EXTERNAL
+    def is_external(self) -> bool:
+        return self.executor == EXTERNAL_EXECUTOR
 
     @property
     def may_overlap(self) -> bool:
@@ -298,7 +295,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def dsari_name(self) -> str:
         """The job's name in dsari. It is empty if the job is not from dsari or has kept its name."""
-        return self.hash_id if self.hash is Hash.DSARI else ""
+        return self.hash_id if self.hash is HashMethod.DSARI else ""
 
     @property
     def dependency(self) -> Dependency | None:
@@ -312,7 +309,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         return self.depends_on.names if self.depends_on else ()
 
 
-def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] = lambda _: ()) -> Job:
+def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, str]]] = lambda _: ()) -> Job:
     """Read a definition from a decoded JSON object. Raises SpecError with every problem.
 
     Schedules, tag counts and executor options are not checked here. The caller can do so in `extra_checks`, which
@@ -320,7 +317,7 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
     data, errors = options_as_text(data)
     invalid_fields: set[str] = set()
     try:
-        job = validated(Job, data)
+        job = parse_document(Job, data)
     except SpecError as error:
         errors = [*error.errors, *errors]
         if not isinstance(data, dict):
@@ -328,9 +325,9 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
         # Continue with defaults for the invalid fields, so that the user gets all problems in one response.
         invalid_fields = {field.partition(".")[0] for field, _ in error.errors}
         valid_data = {key: value for key, value in cast("dict[str, Any]", data).items() if key not in invalid_fields}
-        job = validated(Job, {"name": "unnamed", **valid_data})
+        job = parse_document(Job, {"name": "unnamed", **valid_data})
     schedule_optional = not invalid_fields.isdisjoint(_SCHEDULE_ALTERNATIVES)
-    problems = [*_find_conflicts(job, schedule_optional=schedule_optional), *further(job)]
+    problems = [*_find_conflicts(job, schedule_optional=schedule_optional), *extra_checks(job)]
     errors += [(field, message) for field, message in problems if field.partition(".")[0] not in invalid_fields]
     if errors:
         raise SpecError(errors)
@@ -345,7 +342,7 @@ _SCHEDULE_ALTERNATIVES: Final = frozenset({"schedules", "parent_job", "depends_o
 
 def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each field that conflicts with another."""
-    if job.external:
+    if job.is_external:
         for field in ("parent_job" if job.parent_job else "depends_on", "retries", "concurrency_groups"):
             if getattr(job, field):
                 yield field, "can't be used with the executor external: dkronpy doesn't start the job"
@@ -354,7 +351,9 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
     fires = bool(job.schedules or job.parents) or job.schedule.strip().lower() not in ("", "@manually")
-    yield from faults(job.parameters, fires=fires, envs=[entry.env for entry in job.schedules])
+    yield from find_parameter_problems(
+        job.parameters, needs_defaults=fires, schedule_envs=[entry.env for entry in job.schedules]
+    )
 
 
 class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -10,11 +10,11 @@ from enum import StrEnum
 
 import msgspec
 
-from dkronpy.core.model.alert_state import Pace, Told
+from dkronpy.core.model.alert_state import DurationHistory, StagedNotificationLog
 from dkronpy.core.model.outage import Flapping, Outage
 from dkronpy.core.model.records import BackfillProgress
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.model.runs.figures import Figures, RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.values.units import DurationNs, TimeNs
 
@@ -32,7 +32,7 @@ class JobStatus(StrEnum):
     """Some nodes succeeded."""
 
 
-class Adoption(msgspec.Struct, frozen=True, gc=False):
+class AdoptionProgress(msgspec.Struct, frozen=True, gc=False):
     """The leader's progress in switching to the job's revisions up to `since`. It must first decide the fires of the
     older revisions, and has done so up to `decided`. Newer revisions wait until this adoption is complete."""
 
@@ -40,7 +40,7 @@ class Adoption(msgspec.Struct, frozen=True, gc=False):
     decided: TimeNs
 
 
-class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class EarlyFires(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Fires that ran before they were due, because a clock was ahead. They do not run again.
 
     The leader found them when it set the cursor with the number `commit` back to the time `back`.
@@ -51,7 +51,7 @@ class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     fires: bytes = b""
 
 
-class Leftovers(msgspec.Struct, frozen=True, gc=False):
+class StandbyResults(msgspec.Struct, frozen=True, gc=False):
     """The results of a job's runs that have ended on a standby cluster after `since`. `state` holds only their counts,
     their newest status and problem, and finished parent runs. `changes` counts the updates of `state`."""
 
@@ -73,10 +73,10 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The `since` of the revision that the leader schedules by. All fires of earlier revisions are decided."""
     decided: TimeNs = 0
     """All fires up to this time are decided, even if a backlog in `Cursor.sweeps` includes them."""
-    adopting: Adoption | None = None
+    adopting: AdoptionProgress | None = None
     settled: tuple[TimeNs, ...] = ()
     """Fires after `adopted` that were decided by an earlier revision, before the leader saw the new one."""
-    early: Early | None = None
+    early: EarlyFires | None = None
     success_count: int = 0
     error_count: int = 0
     last_success: TimeNs | None = None
@@ -84,9 +84,9 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     missed_count: int = 0
     """Runs that should have started but could not: no suitable node was available, or it was too late."""
     last_missed: TimeNs | None = None
-    last_good: RunMark | None = None
+    last_good: ExecutionSummary | None = None
     """The execution that succeeded last."""
-    last_bad: RunMark | None = None
+    last_bad: ExecutionSummary | None = None
     """The execution that failed last."""
     status: JobStatus = JobStatus.UNTRIGGERED
     status_group: int = 0
@@ -103,15 +103,15 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The progress of the job's newest backfill."""
     spent: bool = False
     """Whether the job is ephemeral and has succeeded. It does not fire any more, and is about to be deleted."""
-    figures: Figures = Figures()
+    figures: RunStatistics = RunStatistics()
     """The statistics for the job's metrics."""
     outage: Outage | None = None
     """The job's newest outage, also after it has ended."""
     flapping: Flapping | None = None
     """The series of closely spaced outages to which `outage` belongs."""
-    told: Told | None = None
+    told: StagedNotificationLog | None = None
     """The recipients who were notified of these outages."""
-    pace: Pace | None = None
+    pace: DurationHistory | None = None
     overlaps: int = 0
     """How many runs were skipped or replaced since the last success."""
     longest: DurationNs = 0
@@ -124,9 +124,9 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The end time and the id of the last run that was imported from another scheduler and counted."""
     shadow_until: TimeNs = 0
     """When the job last stopped being a shadow (see `Job.shadow`), or 0 if it never did."""
-    leftovers: Leftovers | None = None
+    leftovers: StandbyResults | None = None
     """On a standby cluster, the results that the active cluster has yet to merge into its state."""
-    absorbed: Leftovers | None = None
+    absorbed: StandbyResults | None = None
     """The newest results from a standby cluster that were merged into this state."""
 
     @property
@@ -135,14 +135,14 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.success_count + self.error_count + self.missed_count
 
     @property
-    def flaps(self) -> bool:
-        return self.flapping is not None and self.flapping.lasts
+    def is_flapping(self) -> bool:
+        return self.flapping is not None and self.flapping.is_active
 
     @property
-    def in_trouble(self) -> bool:
-        return self.flaps or (self.outage is not None and not self.outage.ended)
+    def is_broken_or_flapping(self) -> bool:
+        return self.is_flapping or (self.outage is not None and not self.outage.ended)
 
 
-def last_of(state: JobState) -> RunMark | None:
+def last_finished_execution(state: JobState) -> ExecutionSummary | None:
     ended = [mark for mark in (state.last_good, state.last_bad) if mark is not None]
     return max(ended, key=lambda mark: mark.finished, default=None)

@@ -10,29 +10,29 @@ import unicodedata
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from dkronpy.core.model.outage import OWNER
-from dkronpy.core.values.fields import MAX_NAME, check_name
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.values.fields import MAX_NAME_CHARS, check_name
 
 
-def name_for(original: str) -> str:
+def to_job_name(original: str) -> str:
     """Return the name in lower case, with `-` for characters that are not allowed. A name that is too long ends with a
     digest of the original, so that different names stay different."""
     try:
         return check_name(original)
     except ValueError:
-        name = spelled(original)
-        if name.strip("-") and len(name) <= MAX_NAME:
+        name = replace_invalid_chars(original)
+        if name.strip("-") and len(name) <= MAX_NAME_CHARS:
             return name
-        return f"{name[: MAX_NAME - 9]}-{hashlib.sha256(original.encode()).hexdigest()[:8]}"
+        return f"{name[: MAX_NAME_CHARS - 9]}-{hashlib.sha256(original.encode()).hexdigest()[:8]}"
 
 
-def spelled(text: str) -> str:
+def replace_invalid_chars(text: str) -> str:
     """Return the text in lower case, with `-` for each character that names can't have."""
     text = unicodedata.normalize("NFKC", text).lower()
     return "".join(char if char in "0123456789_-" or unicodedata.category(char) == "Ll" else "-" for char in text)
 
 
-class Names:
+class UniqueNameGenerator:
     """Gives each job a unique name by adding a number if necessary. Never returns one of `taken`."""
 
     def __init__(self, prefix: str = "", taken: Iterable[str] = ()) -> None:
@@ -41,8 +41,8 @@ class Names:
         self._numbers: dict[str, int] = {}
         """The last number that each name got."""
 
-    def new(self, preferred: str) -> str:
-        base_name = name_for(self._prefix + preferred)
+    def generate(self, preferred: str) -> str:
+        base_name = to_job_name(self._prefix + preferred)
         number = self._numbers.get(base_name, 0) + 1
         while (name := _append_number(base_name, number)) in self._taken:
             number += 1
@@ -51,7 +51,7 @@ class Names:
         return name
 
 
-def is_made_from(name: str, base_name: str) -> bool:
+def is_numbered_variant(name: str, base_name: str) -> bool:
     """Return whether `name` is `base_name`, with or without a number that `UniqueNameGenerator` appended."""
     number = name.rpartition("-")[2]
     return name == base_name or (number.isdecimal() and name == _append_number(base_name, int(number)))
@@ -59,24 +59,24 @@ def is_made_from(name: str, base_name: str) -> bool:
 
 def _append_number(name: str, number: int) -> str:
     suffix = f"-{number}" if number > 1 else ""
-    return name[: MAX_NAME - len(suffix)] + suffix
+    return name[: MAX_NAME_CHARS - len(suffix)] + suffix
 
 
-RECEIVERS: Final = ("owner_email", "notify")
+RECIPIENT_FIELDS: Final = ("owner_email", "notify")
 """The fields of a job that say who is notified."""
 
 
-def told(mailto: str) -> dict[str, Any]:
+def fields_from_mailto(mailto: str) -> dict[str, Any]:
     """Return the job fields that correspond to cron's MAILTO variable. An empty MAILTO turns notifications off. If it
     lists only local user names and no addresses, the result is empty."""
     recipients = re.split(r"[\s,]+", mailto.strip())
     if recipients == [""]:
         return {"notify": {"to": []}}
     addresses = [recipient for recipient in recipients if "@" in recipient]
-    return {"owner_email": ", ".join(addresses), "notify": {"to": [OWNER]}} if addresses else {}
+    return {"owner_email": ", ".join(addresses), "notify": {"to": [OWNER_CHANNEL]}} if addresses else {}
 
 
-def is_named(name: str, patterns: Sequence[str]) -> bool:
+def matches_any_pattern(name: str, patterns: Sequence[str]) -> bool:
     """Return whether the name matches one of the patterns, in which `*` is the only wildcard."""
     return bool(patterns) and _compile_patterns(tuple(patterns)).match(name) is not None
 
@@ -87,5 +87,5 @@ def _compile_patterns(patterns: tuple[str, ...]) -> re.Pattern[str]:
     return re.compile("|".join(map(fnmatch.translate, escaped)))
 
 
-PROBE: Final = "dkron-drill"
+DRILL_JOB_NAME: Final = "dkron-drill"
 """The job with which a failover drill (`dkron drill`) counts runs. Its runs are not reported."""

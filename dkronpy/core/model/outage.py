@@ -13,15 +13,15 @@ import msgspec
 from pydantic import AfterValidator, Field
 
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import CHOICE, MAX_WAIT, Duration, List, Name, Text
-from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs, parse_with_unit
+from dkronpy.core.values.fields import CHOICE, MAX_DURATION_NS, Duration, List, Name, Text
+from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs, parse_duration_with_unit
 
-OWNER: Final = "owner"
+OWNER_CHANNEL: Final = "owner"
 """The pseudo-channel that sends mail to the job's `owner_email`."""
 MAX_CHANNELS: Final = 20
 
 
-class Event(StrEnum):
+class NotifyEvent(StrEnum):
     """What a message can be about."""
 
     FAILURE = "failure"
@@ -50,7 +50,7 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
     """Names of channels, or `owner`."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Accept a single channel in place of a list."""
         match data:
             case {"to": str(name)}:
@@ -66,7 +66,9 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
 def _validate_threshold(text: str) -> str:
     fix = "write a number of failures from 1 to 1000, such as 3, or a duration, such as 20m"
     try:
-        valid = not text or (1 <= int(text) <= 1000 if text.isdecimal() else parse_with_unit(text) <= MAX_WAIT)
+        valid = not text or (
+            1 <= int(text) <= 1000 if text.isdecimal() else parse_duration_with_unit(text) <= MAX_DURATION_NS
+        )
     except ValueError:
         valid = False
     if not valid:
@@ -74,13 +76,16 @@ def _validate_threshold(text: str) -> str:
     return text
 
 
-class Notify(Document, frozen=True, gc=False, omit_defaults=True):
+class NotifySettings(Document, frozen=True, gc=False, omit_defaults=True):
     """Who is notified about a job, and of which events. A list of channels is short for an object with only `to`."""
 
     to: Annotated[List[Name], Field(max_length=MAX_CHANNELS)] | None = None
     """Names of channels, or `owner` for mail to `owner_email`. An empty list: nobody. Missing: the channels whose rules
     match the job, or else the default ones."""
-    on: Annotated[List[Annotated[Event, CHOICE]], Field(max_length=len(Event))] = (Event.FAILURE, Event.RECOVERY)
+    on: Annotated[List[Annotated[NotifyEvent, CHOICE]], Field(max_length=len(NotifyEvent))] = (
+        NotifyEvent.FAILURE,
+        NotifyEvent.RECOVERY,
+    )
     every: Duration = DAY
     """How often to remind that the job still fails. 0s: never."""
     after: Annotated[Text, AfterValidator(_validate_threshold)] = ""
@@ -92,14 +97,14 @@ class Notify(Document, frozen=True, gc=False, omit_defaults=True):
     """Who is told next if nobody takes a failure."""
 
     @property
-    def failures(self) -> int:
+    def min_failures(self) -> int:
         """The number of runs in a row that must fail before a notification is sent."""
         return int(self.after) if self.after.isdecimal() else 1
 
     @property
-    def patience(self) -> DurationNs:
+    def min_outage_duration(self) -> DurationNs:
         """How long the job must be broken before a notification is sent."""
-        return parse_with_unit(self.after) if self.after and not self.after.isdecimal() else 0
+        return parse_duration_with_unit(self.after) if self.after and not self.after.isdecimal() else 0
 
     @property
     def channels(self) -> tuple[str, ...]:
@@ -107,20 +112,20 @@ class Notify(Document, frozen=True, gc=False, omit_defaults=True):
         return (*(self.to or ()), *(() if self.escalate is None else self.escalate.to))
 
     @property
-    def named(self) -> Iterator[tuple[str, str]]:
+    def channel_fields(self) -> Iterator[tuple[str, str]]:
         """The same channels as (field path, channel) pairs, for error messages."""
         for field, names in (("notify.to", self.to), ("notify.escalate.to", self.escalate and self.escalate.to)):
             for index, name in enumerate(names or ()):
                 yield f"{field}.{index}", name
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         if isinstance(data, str):
             return {"to": [data]}
         return {"to": data} if isinstance(data, list) else data
 
 
-class Problem(StrEnum):
+class OutageKind(StrEnum):
     """What is wrong with a job, or with the cluster."""
 
     FAILED = "failed"
@@ -138,7 +143,7 @@ class Problem(StrEnum):
     """Nothing is wrong: someone tests a channel."""
 
 
-SLOW: Final = (Problem.LATE, Problem.LONG)
+SLOW_OUTAGE_KINDS: Final = (OutageKind.LATE, OutageKind.LONG)
 """The kinds of outages whose runs may still succeed."""
 
 
@@ -148,7 +153,7 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     The leader chooses whom to notify at the time `due`, and again at `recovery_due`. Both have been handled if they are
     not later than `Cursor.notified`."""
 
-    problem: Problem
+    problem: OutageKind
     since: TimeNs
     """When the first of the failures ended, or was due to start."""
     due: TimeNs
@@ -175,7 +180,7 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A cause from the output that other jobs may share, such as `db9 can't be reached`."""
     by_hand: bool = False
     """Whether users triggered all of the failed runs, or the run that ended the outage."""
-    newest: Problem | None = None
+    newest: OutageKind | None = None
     """The problem of the newest run, if it differs from `problem`."""
     overdue: bool = False
     """Whether one of its runs was late or took too long."""
@@ -187,13 +192,13 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The `due` of an earlier outage whose end was never reported. Its recipients get no second message."""
 
     @property
-    def of_job(self) -> bool:
-        return self.problem not in (Problem.FAULT, Problem.TEST)
+    def concerns_job(self) -> bool:
+        return self.problem not in (OutageKind.FAULT, OutageKind.TEST)
 
     def is_broken(self, at: TimeNs | None = None) -> bool:
         """Return whether the job is still broken, now or at the earlier time `at`. An unusual run does not count."""
         is_ongoing = not self.ended or (at is not None and at < self.ended)
-        return is_ongoing and self.problem is not Problem.UNUSUAL
+        return is_ongoing and self.problem is not OutageKind.UNUSUAL
 
 
 class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -210,7 +215,7 @@ class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The most runs in a row that failed before the newest outage."""
     ended: TimeNs = 0
     """The time since which the job has worked steadily, or 0 if the series is not over."""
-    problem: Problem = Problem.FAILED
+    problem: OutageKind = OutageKind.FAILED
     newest: TimeNs = 0
     """When the newest outage began."""
     streak: int = 1
@@ -219,12 +224,12 @@ class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the last of these failures was noticed."""
 
     @property
-    def lasts(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the job counts as flapping, which it does from the third outage until the series is over."""
         return self.outages >= 3 and not self.ended
 
 
-class Trend(msgspec.Struct, frozen=True, gc=False):
+class DurationTrend(msgspec.Struct, frozen=True, gc=False):
     """A steady growth of a job's run time, from `first` at the time `since` to `last` now."""
 
     since: TimeNs
@@ -232,7 +237,7 @@ class Trend(msgspec.Struct, frozen=True, gc=False):
     last: DurationNs
 
 
-class Occasion(StrEnum):
+class NotificationReason(StrEnum):
     """Why a message mentions a job or an alarm."""
 
     NEWS = "news"
@@ -252,4 +257,4 @@ class Occasion(StrEnum):
     @property
     def is_first(self) -> bool:
         """Whether this may be the recipient's first message about the problem."""
-        return self in (Occasion.NEWS, Occasion.ESCALATED)
+        return self in (NotificationReason.NEWS, NotificationReason.ESCALATED)

@@ -12,10 +12,10 @@ from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.environment import as_placeholder
-from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, EnvName, List, SpecError, Text, check_env_value
-from dkronpy.core.values.scalars import as_switch, as_text, kind
+from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, EnvName, List, SpecError, Text, check_env_value
+from dkronpy.core.values.scalars import as_bool, as_text, describe_type
 
-MAX_LENGTH: Final = 10_000
+MAX_PARAMETER_CHARS: Final = 10_000
 _INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
 _NUMBER_PATTERN: Final = re.compile(
     r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?", re.ASCII
@@ -49,7 +49,7 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     type: Annotated[ParameterType, CHOICE] = ParameterType.STRING
     default: _Value | None = None
     """A string, or a JSON value of the parameter's type."""
-    choices: Annotated[List[_Value], Field(max_length=MAX_ENTRIES)] = ()
+    choices: Annotated[List[_Value], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """The allowed values. Empty: any value of the type."""
     description: Text = ""
 
@@ -61,7 +61,7 @@ def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[
     return {parameter.name: parameter.default for parameter in parameters if parameter.default is not None} | env
 
 
-def text_of(parameter: Parameter, value: object) -> str:
+def validate_parameter_value(parameter: Parameter, value: object) -> str:
     """Return the text that a run gets for `value`, which is a string or a JSON value of the parameter's type. Raises
     ValueError that says what is allowed."""
     text = _convert(parameter.type, value)
@@ -70,7 +70,9 @@ def text_of(parameter: Parameter, value: object) -> str:
     return text
 
 
-def given(parameters: Sequence[Parameter], values: Mapping[str, object], env: Mapping[str, str]) -> dict[str, str]:
+def build_trigger_env(
+    parameters: Sequence[Parameter], values: Mapping[str, object], env: Mapping[str, str]
+) -> dict[str, str]:
     """Return the environment that a trigger gives its run: `env` together with `values`, the values of parameters. A
     variable in `env` may set a parameter, too.
 
@@ -87,7 +89,7 @@ def given(parameters: Sequence[Parameter], values: Mapping[str, object], env: Ma
         field = f"parameters.{name}" if name in values else f"env.{name}"
         try:
             if name in values or name in env:
-                run_env[name] = text_of(parameter, values[name] if name in values else env[name])
+                run_env[name] = validate_parameter_value(parameter, values[name] if name in values else env[name])
             elif parameter.default is None:
                 errors.append((f"parameters.{name}", f"is missing: it is {_TYPE_DESCRIPTIONS[parameter.type]}"))
         except ValueError as error:
@@ -97,7 +99,9 @@ def given(parameters: Sequence[Parameter], values: Mapping[str, object], env: Ma
     return run_env
 
 
-def faults(parameters: Sequence[Parameter], *, fires: bool, envs: Sequence[Mapping[str, str]]) -> list[tuple[str, str]]:
+def find_parameter_problems(
+    parameters: Sequence[Parameter], *, needs_defaults: bool, schedule_envs: Sequence[Mapping[str, str]]
+) -> list[tuple[str, str]]:
     """Return (field, message) for duplicate names, invalid or missing defaults, and invalid values in the variables of
     the job's schedules. A job needs defaults if it also runs without a trigger."""
     errors: list[tuple[str, str]] = []
@@ -108,10 +112,10 @@ def faults(parameters: Sequence[Parameter], *, fires: bool, envs: Sequence[Mappi
             errors.append((f"{field}.name", f"{parameter.name} appears twice"))
         if parameter.default is not None:
             _collect_error(errors, f"{field}.default", parameter, parameter.default)
-        elif fires:
+        elif needs_defaults:
             message = "is missing: the job also runs without a trigger, and then uses the defaults"
             errors.append((f"{field}.default", message))
-        for position, env in enumerate(envs):
+        for position, env in enumerate(schedule_envs):
             if parameter.name in env:
                 _collect_error(errors, f"schedules.{position}.env.{parameter.name}", parameter, env[parameter.name])
     return errors
@@ -119,22 +123,22 @@ def faults(parameters: Sequence[Parameter], *, fires: bool, envs: Sequence[Mappi
 
 def _collect_error(errors: list[tuple[str, str]], field: str, parameter: Parameter, value: str) -> None:
     try:
-        text_of(parameter, value)
+        validate_parameter_value(parameter, value)
     except ValueError as error:
         errors.append((field, str(error)))
 
 
 def _convert(type: ParameterType, value: object) -> str:
     text = _CONVERTERS[type](value)
-    if len(text) > MAX_LENGTH:
-        raise ValueError(f"is too long: at most {MAX_LENGTH} characters")
+    if len(text) > MAX_PARAMETER_CHARS:
+        raise ValueError(f"is too long: at most {MAX_PARAMETER_CHARS} characters")
     return text
 
 
 def _convert_string(value: object) -> str:
     text = as_text(as_placeholder(value))
     if not isinstance(text, str):
-        raise ValueError(f"must be a string, not {kind(value)}")
+        raise ValueError(f"must be a string, not {describe_type(value)}")
     return check_env_value(text)
 
 
@@ -157,14 +161,18 @@ def _convert_number(value: object) -> str:
 
 
 def _convert_boolean(value: object) -> str:
-    boolean = as_switch(value)
+    boolean = as_bool(value)
     if isinstance(boolean, bool):
         return "true" if boolean else "false"
     raise ValueError(f"must be true or false, not {_describe(value)}")
 
 
 def _describe(value: object) -> str:
-    return repr(value)[:40] if isinstance(value, str | int | float) and not _is_huge_integer(value) else kind(value)
+    return (
+        repr(value)[:40]
+        if isinstance(value, str | int | float) and not _is_huge_integer(value)
+        else describe_type(value)
+    )
 
 
 def _is_huge_integer(value: object) -> bool:

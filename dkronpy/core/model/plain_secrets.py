@@ -6,23 +6,23 @@ from collections.abc import Iterator, Mapping
 from typing import Final, cast
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import name_for
+from dkronpy.core.model.names import to_job_name
 from dkronpy.core.options import executors, hidden_options
-from dkronpy.core.values.environment import OPTIONS
-from dkronpy.core.values.passwords import HINT, contains_password, is_password
+from dkronpy.core.values.environment import OPTIONS_WITH_SECRETS
+from dkronpy.core.values.passwords import PASSWORD_HINT_PATTERN, contains_password, is_password
 
 _READABLE_WARNING: Final = "seems to have a password or key in plain text, which everybody who sees the job can read"
 _STORED_WARNING: Final = "is hidden, but the store and its backups have it in plain text"
 
 
-def plain_secrets(job: Job) -> Iterator[tuple[str, str]]:
+def find_plaintext_secrets(job: Job) -> Iterator[tuple[str, str]]:
     """Yield a (field, warning) pair for each secret in plain text. The warnings never contain the secret."""
     config = job.executor_config
-    hidden = hidden_options.of_executor(job.executor, config)
+    hidden = hidden_options.hidden_executor_options(job.executor, config)
     for option in hidden:
         yield f"executor_config.{option}", f"{_STORED_WARNING}: {_suggest_fix(job, option)}"
     for option, text in config.items():
-        if option not in hidden and HINT.search(f"{option} {text}".lower()):
+        if option not in hidden and PASSWORD_HINT_PATTERN.search(f"{option} {text}".lower()):
             yield from ((f"executor_config.{option}", message) for message in _check_executor_option(job, option, text))
     for index, entry in enumerate(job.schedules):
         for name in _names_with_passwords(entry.env):
@@ -31,7 +31,7 @@ def plain_secrets(job: Job) -> Iterator[tuple[str, str]]:
         for name in _names_with_passwords({parameter.name: parameter.default or ""}):
             yield f"parameters.{index}.default", f"{_READABLE_WARNING}: {_suggest_fix(job, name)}"
     for processor, options in job.processors.items():
-        hidden = hidden_options.of_processor(processor, options)
+        hidden = hidden_options.hidden_processor_options(processor, options)
         fix = "processors can't use what dkron secret set stores, so " + (
             "name an entry of the servers' dkron-processor-elasticsearch.yml in config"
             if processor == "elasticsearch"
@@ -44,8 +44,8 @@ def plain_secrets(job: Job) -> Iterator[tuple[str, str]]:
 
 def _check_executor_option(job: Job, option: str, text: str) -> Iterator[str]:
     """Yield the warnings about one option. Each variable or header in the option gets its own warning."""
-    executor = executors.find(job.executor)
-    value: object = None if executor is None else executor.read("", {option: text})[0].get(option)
+    executor = executors.find_executor(job.executor)
+    value: object = None if executor is None else executor.parse_options("", {option: text})[0].get(option)
     if option == "headers" and isinstance(value, tuple):
         lines = cast("tuple[str, ...]", value)
         value = {name.strip(): rest for name, _, rest in (line.partition(":") for line in lines)}
@@ -53,10 +53,10 @@ def _check_executor_option(job: Job, option: str, text: str) -> Iterator[str]:
         for name in _names_with_passwords(value):
             yield f"{name[:80]} {_READABLE_WARNING}: {_suggest_fix(job, name)}"
     elif _names_with_passwords({option: text}):
-        if option in OPTIONS.get(job.executor, (option,)):
+        if option in OPTIONS_WITH_SECRETS.get(job.executor, (option,)):
             yield f"{_READABLE_WARNING}: {_suggest_fix(job, option)}"
         else:
-            alternatives = " or ".join(OPTIONS[job.executor])
+            alternatives = " or ".join(OPTIONS_WITH_SECRETS[job.executor])
             fix = _suggest_fix(job, "password", f"in {alternatives}") if alternatives else "remove it"
             yield f"{_READABLE_WARNING}: {fix}"
 
@@ -66,5 +66,5 @@ def _names_with_passwords(values: Mapping[str, str]) -> list[str]:
 
 
 def _suggest_fix(job: Job, name_suffix: str, where: str = "in its place") -> str:
-    name = name_for(f"{job.name}-{name_suffix}")
+    name = to_job_name(f"{job.name}-{name_suffix}")
     return f"store it with dkron secret set {name}, and write {{{{secret: {name}}}}} {where}"

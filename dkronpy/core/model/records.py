@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.runs.execution import Execution, Origin, ParentRun, Trigger
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
 from dkronpy.core.values.units import TimeNs
@@ -42,7 +42,7 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     notified: TimeNs = 0
     """Notifications exist for all outage messages that were due up to this time."""
 
-    def after(self, job: str) -> TimeNs:
+    def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""
         return self.time if job <= self.job else self.time - 1
 
@@ -58,7 +58,7 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether a backup was restored with this pause. It then also covers the time before `since`."""
 
     @property
-    def holds(self) -> bool:
+    def is_active(self) -> bool:
         return self.since > 0 and not self.until
 
     def covers(self, time: TimeNs) -> bool:
@@ -66,12 +66,12 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return (self.restored or self.since < time) and (not self.until or time <= self.until)
 
     @property
-    def trial(self) -> bool:
+    def is_trial_restore(self) -> bool:
         """Whether a restored backup is being tried out. None of its runs may start, and nobody is notified."""
-        return self.restored and self.holds
+        return self.restored and self.is_active
 
 
-class WrittenSettings(Document, frozen=True, gc=False, omit_defaults=True):
+class ClusterSettingsSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """Settings of the whole cluster, as users write them. Without a `timezone`, the cluster keeps its zone."""
 
     env: Env = {}
@@ -103,7 +103,7 @@ class Epoch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     claimed: TimeNs
 
 
-LEASE: Final = 5.0
+LEASE_TIMEOUT_SECONDS: Final = 5.0
 """The lease expires if the leader has not renewed it for this long."""
 
 
@@ -133,18 +133,18 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     parents: tuple[ParentRun, ...] = ()
 
     @property
-    def planned(self) -> bool:
+    def is_planned(self) -> bool:
         """Whether the run was requested for a future time. It then follows the same rules as a fire."""
         return 0 < self.asked < self.at
 
     @property
-    def since(self) -> TimeNs:
+    def requested_at(self) -> TimeNs:
         return self.asked or self.at
 
     @property
-    def origin(self) -> Origin:
+    def origin(self) -> TriggerOrigin:
         """The details that the run's executions record."""
-        return Origin(self.by, self.since, self.type, self.description, self.data, self.parents)
+        return TriggerOrigin(self.by, self.requested_at, self.type, self.description, self.data, self.parents)
 
 
 class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -168,11 +168,11 @@ class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     """The directory from which the group was removed at `since`; empty if there is none."""
 
 
-UNDEFINED = ConcurrencyGroup().max
+DEFAULT_GROUP_SLOTS = ConcurrencyGroup().max
 """How many runs a concurrency group allows if jobs name it but it isn't defined."""
 
 
-class Clear(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class ClearHistoryRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A stored request to delete a job's runs up to the time `until` from the history, and to reset its counters."""
 
     until: TimeNs
@@ -193,14 +193,14 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     executions: tuple[Execution, ...]
     env: dict[str, str] = {}
-    origin: Origin | None = None
+    origin: TriggerOrigin | None = None
     children: tuple[str, ...] = ()
     """The dependent jobs that the leader has not handled yet. Until it has, the record stays in the store."""
     reports_sent: tuple[int, ...] = ()
     """The indexes of the `executions` whose reports were delivered or given up, so that the next leader doesn't repeat
     them. The record is not rewritten for this field alone, so a few indexes may be missing."""
 
-    def unpacked(self) -> tuple[Execution, ...]:
+    def unpack(self) -> tuple[Execution, ...]:
         """Return the executions, each with the run's `env` and `origin`."""
         if not self.env and self.origin is None:
             return self.executions
@@ -210,7 +210,7 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 # ---- Backfills: requests to run fires of the past, and their progress.
 
 # All fires of a backfill must fit into one record.
-MAX_FIRES: Final = 10_000
+MAX_BACKFILL_FIRES: Final = 10_000
 
 
 class BackfillPolicy(StrEnum):
@@ -243,7 +243,7 @@ class Backfill(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     cancelled: TimeNs = 0
     cancelled_by: str = ""
 
-    def ranges(self, started: int) -> tuple[tuple[TimeNs, TimeNs], ...]:
+    def covered_ranges(self, started: int) -> tuple[tuple[TimeNs, TimeNs], ...]:
         """Return the ranges in `before`, merged with the first `started` fires of this backfill."""
         ranges = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
         return merge_ranges(ranges)
@@ -272,7 +272,7 @@ class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
 # ---- What a request with an Idempotency-Key has done.
 
 
-class Deed(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class IdempotentRequest(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The effect of a request, from which the response can be rebuilt when a client retries. It holds no secrets."""
 
     job: str = ""
@@ -284,9 +284,9 @@ class Deed(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The number of fires that a backfill leaves out, by reason."""
 
 
-class Receipt(msgspec.Struct, frozen=True, gc=False):
+class IdempotencyRecord(msgspec.Struct, frozen=True, gc=False):
     """The proof that the request with this `digest` was carried out. `deed` is its effect."""
 
     digest: str
     at: TimeNs
-    deed: Deed
+    deed: IdempotentRequest

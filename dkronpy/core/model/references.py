@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from dkronpy.core.model.auth.credentials import used_by
+from dkronpy.core.model.auth.credentials import find_job_secrets
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.outage import OWNER_CHANNEL
 
 
 class Reference(NamedTuple):
@@ -21,14 +21,14 @@ _MISSING_OWNER_ADDRESS: Final = Reference("address")
 """The reference of a job that notifies its owner but has no `owner_email`."""
 
 
-def references(job: Job) -> set[Reference]:
+def find_references(job: Job) -> set[Reference]:
     owner = MAIL_SERVER if job.owner_email else _MISSING_OWNER_ADDRESS
     return {
-        *[owner if name == OWNER else Reference("channel", name) for name in job.notify.channels],
-        *[Reference("secret", name) for _, name in used_by(job)],
+        *[owner if name == OWNER_CHANNEL else Reference("channel", name) for name in job.notify.channels],
+        *[Reference("secret", name) for _, name in find_job_secrets(job)],
         *[Reference("calendar", name) for name in job.calendars],
     }
 
 
-def no_channel(name: str) -> str:
+def unknown_channel_message(name: str) -> str:
     return f"there is no channel {name!r}: dkron channel set {name} creates it"

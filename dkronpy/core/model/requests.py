@@ -12,29 +12,29 @@ from typing import Annotated, Any, Final
 import msgspec
 from pydantic import AfterValidator, BeforeValidator, Field
 
-from dkronpy.core.model.auth.credentials import unusable
-from dkronpy.core.model.job import JobState, JobStatus
-from dkronpy.core.model.parameter import Parameter, given
+from dkronpy.core.model.auth.credentials import find_unusable_secrets
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.parameter import Parameter, build_trigger_env
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Origin, OutputChunk, State, Trigger, Usage
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State, Trigger, TriggerOrigin, Usage
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.environment import as_env
 from dkronpy.core.values.fields import (
     CHOICE,
-    MAX_ENTRIES,
-    MAX_VALUE,
+    MAX_MAP_ENTRIES,
+    MAX_VALUE_CHARS,
     Duration,
     EnvName,
-    Key,
     List,
+    MapKey,
     Name,
     SpecError,
     Text,
     Time,
     Value,
-    Values,
+    ValueMap,
     check_env_value,
-    validated,
+    parse_document,
 )
 from dkronpy.core.values.scalars import as_json
 from dkronpy.core.values.units import SECOND, TimeNs, parse_duration
@@ -42,13 +42,13 @@ from dkronpy.core.values.units import SECOND, TimeNs, parse_duration
 # ---- The body of a request that says where jobs without tags run.
 
 
-class Placement(StrEnum):
+class UntaggedPlacement(StrEnum):
     ONE = "one"
     ALL = "all"
 
 
 class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
-    run_on: Annotated[Placement, CHOICE]
+    run_on: Annotated[UntaggedPlacement, CHOICE]
     jobs: List[Name] = ()
 
 
@@ -62,7 +62,7 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
 
     jobs: List[Any]
     dry_run: bool = False
-    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
+    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
     channels: List[Name] = ()
     secrets: List[Name] = ()
 
@@ -76,7 +76,7 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
 _Count = Annotated[int, Field(ge=0, le=2**53)]
 
 
-class Counters(Document, frozen=True, gc=False, omit_defaults=True):
+class BackupCounters(Document, frozen=True, gc=False, omit_defaults=True):
     """A missing or zero time means never."""
 
     success_count: _Count = 0
@@ -88,7 +88,7 @@ class Counters(Document, frozen=True, gc=False, omit_defaults=True):
     status: Annotated[JobStatus, CHOICE] = JobStatus.UNTRIGGERED
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Drop the statuses of Dkron that don't describe a finished run."""
         match data:
             case {"status": "running" | "untriggered"}:
@@ -99,23 +99,23 @@ class Counters(Document, frozen=True, gc=False, omit_defaults=True):
 
 def parse_counters(data: object) -> JobState:
     """Read the counters in a backup's job. Raises SpecError."""
-    return JobState(**msgspec.structs.asdict(validated(Counters, data)))
+    return JobState(**msgspec.structs.asdict(parse_document(BackupCounters, data)))
 
 
 # ---- Finished executions from another system, as users add them to a job's history.
 
-MAX_OUTPUT: Final = 1 << 20
-MAX_DATA: Final = 100_000
+MAX_OUTPUT_PART_BYTES: Final = 1 << 20
+MAX_JSON_DATA_BYTES: Final = 100_000
 """The limit for each of `trigger_data` and `return_data`."""
-ENDED: Final = frozenset(state for state in State if state.final and state.ran)
+IMPORTABLE_STATES: Final = frozenset(state for state in State if state.is_final and state.may_have_run)
 
 _RunId = Annotated[int, Field(ge=1, lt=2**63)]
 _ByteCount = Annotated[int, Field(ge=0, lt=2**50)]
 
 
 def _check_data(value: Any) -> Any:
-    if (size := len(as_json(value).encode())) > MAX_DATA:
-        raise ValueError(f"is too large: {size} bytes as JSON, but at most {MAX_DATA} are kept")
+    if (size := len(as_json(value).encode())) > MAX_JSON_DATA_BYTES:
+        raise ValueError(f"is too large: {size} bytes as JSON, but at most {MAX_JSON_DATA_BYTES} are kept")
     return value
 
 
@@ -150,8 +150,8 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
     trigger: Annotated[Trigger, CHOICE] = Trigger.SCHEDULE
     trigger_type: Text = ""
     trigger_description: Text = ""
-    trigger_data: Annotated[dict[Key, Any] | None, AfterValidator(_check_data)] = None
-    env: Values = {}
+    trigger_data: Annotated[dict[MapKey, Any] | None, AfterValidator(_check_data)] = None
+    env: ValueMap = {}
     return_data: Annotated[Any, AfterValidator(_check_data)] = None
     output: str = ""
     output_base64: str = ""
@@ -160,9 +160,9 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
     output_sha256: Annotated[str, AfterValidator(_check_digest)] = ""
 
     def check(self) -> None:
-        if self.state is not None and self.state not in ENDED:
+        if self.state is not None and self.state not in IMPORTABLE_STATES:
             raise ValueError(
-                f"state must be one of {', '.join(sorted(ENDED))}: only executions that have ended can be written"
+                f"state must be one of {', '.join(sorted(IMPORTABLE_STATES))}: only executions that have ended can be written"
             )
         if self.state is None and self.success and self.finished_at is None:
             raise ValueError("finished_at is missing: an execution that succeeded has ended")
@@ -170,7 +170,7 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
 def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | None]:
     """Read an execution of `job` and its output from a decoded JSON object. Raises SpecError with every problem."""
-    spec = validated(ExecutionSpec, data)
+    spec = parse_document(ExecutionSpec, data)
     group = spec.run_id or spec.group
     if not group:
         raise SpecError([("group", "is missing: write the time when the run was due, in ns since 1970")])
@@ -208,12 +208,12 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
     return execution, OutputChunk(*execution.key, spec.output_offset, output) if output else None
 
 
-def _build_origin(spec: ExecutionSpec) -> Origin | None:
+def _build_origin(spec: ExecutionSpec) -> TriggerOrigin | None:
     """Return the details of the trigger; None if none are given."""
     if not (spec.trigger_type or spec.trigger_description or spec.trigger_data):
         return None
     data = as_json(spec.trigger_data) if spec.trigger_data else ""
-    return Origin(type=spec.trigger_type, description=spec.trigger_description, data=data)
+    return TriggerOrigin(type=spec.trigger_type, description=spec.trigger_description, data=data)
 
 
 def _decode_output(spec: ExecutionSpec) -> bytes:
@@ -224,8 +224,10 @@ def _decode_output(spec: ExecutionSpec) -> bytes:
     except ValueError as error:
         field = "output_base64" if spec.output_base64 else "output"
         raise SpecError([(field, f"can't be read: {error}")]) from None
-    if len(output) > MAX_OUTPUT:
-        raise SpecError([("output", f"is too long: at most {MAX_OUTPUT} bytes. Send it in parts, with output_offset")])
+    if len(output) > MAX_OUTPUT_PART_BYTES:
+        raise SpecError(
+            [("output", f"is too long: at most {MAX_OUTPUT_PART_BYTES} bytes. Send it in parts, with output_offset")]
+        )
     return output
 
 
@@ -245,18 +247,18 @@ def _validate_host(name: str) -> str:
     return name
 
 
-class RunSpec(Document, frozen=True, gc=False, omit_defaults=True):
+class ExternalRunSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A run that another scheduler started, as its host reports it. Times follow the host's clock."""
 
     host: Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_validate_host)]
     started_at: Time = None
     finished_at: Time = None
     exit_code: Annotated[int | None, Field(ge=-(2**31), lt=2**32)] = None
-    error: Annotated[str, Field(max_length=MAX_VALUE)] = ""
+    error: Annotated[str, Field(max_length=MAX_VALUE_CHARS)] = ""
     output_size: Annotated[int, Field(ge=0, le=2**53)] = 0
     cpu_seconds: Annotated[float | None, Field(ge=0, le=10**9)] = None
     max_memory: Annotated[int | None, Field(ge=0, le=2**53)] = None
-    command: Annotated[str, Field(max_length=MAX_VALUE)] = ""
+    command: Annotated[str, Field(max_length=MAX_VALUE_CHARS)] = ""
     now: Time = None
     """The host's time when it sent the request. It shows by how much the host's clock is wrong."""
 
@@ -274,14 +276,14 @@ class RunSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
 # ---- The body of a request for a token.
 
-MAX_ROLES: Final = 20
+MAX_TOKEN_ROLES: Final = 20
 
 
 class TokenSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A new token, which is valid until a time, for a while, or for ever."""
 
     name: Name
-    roles: Annotated[List[Name], Field(min_length=1, max_length=MAX_ROLES)]
+    roles: Annotated[List[Name], Field(min_length=1, max_length=MAX_TOKEN_ROLES)]
     expires_at: Time = None
     expires_in: Duration | None = None
 
@@ -291,35 +293,35 @@ class TokenSpec(Document, frozen=True, gc=False, omit_defaults=True):
         if self.expires_in is not None and self.expires_in < SECOND:
             raise ValueError("expires_in must be at least 1s")
 
-    def expires(self, now: TimeNs) -> TimeNs:
+    def expiry_time(self, now: TimeNs) -> TimeNs:
         """Return when a token created at `now` expires, or 0 if it never does."""
         return self.expires_at or (0 if self.expires_in is None else now + self.expires_in)
 
 
 # ---- The bodies of requests to run a job, and of requests for signed links that run it.
 
-MAX_ENV: Final = 64_000
-PAST: Final = 60 * SECOND
+MAX_TRIGGER_ENV_BYTES: Final = 64_000
+CLOCK_TOLERANCE_NS: Final = 60 * SECOND
 """A requested time that is at most this long ago means now, because clocks differ."""
-LINK_VALID: Final = parse_duration("7d")
+DEFAULT_LINK_LIFETIME_NS: Final = parse_duration("7d")
 
-Type = Annotated[str, Field(max_length=100), AfterValidator(check_env_value)]
+TriggerType = Annotated[str, Field(max_length=100), AfterValidator(check_env_value)]
 
 
 class TriggerSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A request to run a job at the time `at`, or now if that is None."""
 
     at: Time = None
-    type: Type = ""
+    type: TriggerType = ""
     description: Text = ""
-    parameters: Annotated[dict[Key, Any], Field(max_length=MAX_ENTRIES)] = {}
+    parameters: Annotated[dict[MapKey, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
     env: Annotated[dict[EnvName, Annotated[str, AfterValidator(check_env_value)]], BeforeValidator(as_env)] = {}
 
 
 class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
     """A request for a link. A link's run starts when the link is used, so `at` is rejected."""
 
-    valid_for: Duration = LINK_VALID
+    valid_for: Duration = DEFAULT_LINK_LIFETIME_NS
     once: bool = False
 
     def check(self) -> None:
@@ -331,22 +333,22 @@ class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
 
 def parse_trigger(data: object) -> TriggerSpec:
     """Read a request from a decoded JSON object. Raises SpecError."""
-    spec = validated(TriggerSpec, data)
+    spec = parse_document(TriggerSpec, data)
     _check_env_size(spec.env)
     return spec
 
 
-def given_with(usable: Container[str], parameters: Sequence[Parameter], spec: TriggerSpec) -> dict[str, str]:
+def validate_trigger_env(usable: Container[str], parameters: Sequence[Parameter], spec: TriggerSpec) -> dict[str, str]:
     """Return the environment that a request gives its run. It may only name the `usable` secrets. Raises SpecError."""
-    env = given(parameters, spec.parameters, spec.env)
-    if errors := unusable(env, usable):
+    env = build_trigger_env(parameters, spec.parameters, spec.env)
+    if errors := find_unusable_secrets(env, usable):
         raise SpecError(errors)
     return env
 
 
 def _check_env_size(env: dict[str, str]) -> None:
-    if sum(len(name) + len(value.encode()) for name, value in env.items()) > MAX_ENV:
-        raise SpecError([("env", f"is too large: at most {MAX_ENV} bytes")])
+    if sum(len(name) + len(value.encode()) for name, value in env.items()) > MAX_TRIGGER_ENV_BYTES:
+        raise SpecError([("env", f"is too large: at most {MAX_TRIGGER_ENV_BYTES} bytes")])
 
 
 def to_trigger(
@@ -357,17 +359,17 @@ def to_trigger(
     by: str,
     kind: Trigger = Trigger.MANUAL,
     data: str = "",
-    past: bool = False,
-    usable: Container[str] = (),
+    allow_past: bool = False,
+    usable_secrets: Container[str] = (),
 ) -> TriggerRecord:
     """Convert a request to run a job with these parameters to the record that is stored.
 
     Raises SpecError for values that don't match the parameters, for secrets outside `usable_secrets`, and for a time in
     the past. With `allow_past`, such a time is instead kept as the time when the run was due."""
-    env = given_with(usable, parameters, spec)
+    env = validate_trigger_env(usable_secrets, parameters, spec)
     _check_env_size(env)
     at = now if spec.at is None else spec.at
-    if at < now - PAST and not past:
+    if at < now - CLOCK_TOLERANCE_NS and not allow_past:
         raise SpecError([("at", "is in the past: write a later time, or leave it out to run now")])
-    at = at if past else max(at, now)
+    at = at if allow_past else max(at, now)
     return TriggerRecord(at, kind, by, env, now, spec.type, spec.description, data)

@@ -11,13 +11,13 @@ from typing import Annotated, Any, Final
 import msgspec
 from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapValidator
 
-from dkronpy.core.values.document import Document, Shown
+from dkronpy.core.values.document import Document, FormatWith
 from dkronpy.core.values.fields import Duration, Size
 from dkronpy.core.values.units import DurationNs, format_duration, format_size
 
-NO_LIMIT: Final = 1 << 62
+UNLIMITED_AGE_OR_SIZE: Final = 1 << 62
 """Stands for `none` as nanoseconds or bytes. Its sum with a time still fits into 64 bits."""
-MOST_RUNS: Final = 10**9
+UNLIMITED_RUNS: Final = 10**9
 """Stands for `none` as a number of runs."""
 
 
@@ -35,32 +35,32 @@ def _accept_none(no_limit: int) -> WrapValidator:
 
 
 def _format_runs(count: int) -> int:
-    return count or MOST_RUNS
+    return count or UNLIMITED_RUNS
 
 
 def _format_age(ns: DurationNs) -> str:
-    return "none" if ns in (0, NO_LIMIT) else format_duration(ns)
+    return "none" if ns in (0, UNLIMITED_AGE_OR_SIZE) else format_duration(ns)
 
 
 def _format_size_limit(size: int) -> str:
-    return "none" if size in (0, NO_LIMIT) else format_size(size)
+    return "none" if size in (0, UNLIMITED_AGE_OR_SIZE) else format_size(size)
 
 
 _RUNS_SCHEMA: Final = {
-    "anyOf": [{"type": "integer", "minimum": 1, "maximum": MOST_RUNS}, {"type": "string", "enum": ["none"]}]
+    "anyOf": [{"type": "integer", "minimum": 1, "maximum": UNLIMITED_RUNS}, {"type": "string", "enum": ["none"]}]
 }
 _Runs = Annotated[
     int,
-    Field(ge=1, le=MOST_RUNS),
-    _accept_none(MOST_RUNS),
-    Shown(_format_runs),
+    Field(ge=1, le=UNLIMITED_RUNS),
+    _accept_none(UNLIMITED_RUNS),
+    FormatWith(_format_runs),
     WithJsonSchema(_RUNS_SCHEMA, "validation"),
 ]
-_Age = Annotated[Duration, _accept_none(NO_LIMIT), Shown(_format_age)]
-_Size = Annotated[Size, _accept_none(NO_LIMIT), Shown(_format_size_limit)]
+_Age = Annotated[Duration, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(_format_age)]
+_Size = Annotated[Size, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(_format_size_limit)]
 
 
-class Kept(Document, frozen=True, gc=False, omit_defaults=True):
+class JobRetention(Document, frozen=True, gc=False, omit_defaults=True):
     """The job's own limits, each of which may be `none`. Missing limits are taken from the servers' settings."""
 
     count: _Runs | None = None
@@ -75,10 +75,17 @@ class Kept(Document, frozen=True, gc=False, omit_defaults=True):
     """How much of each output to keep, from its end."""
 
 
-_NO_LIMITS: Final = Kept(MOST_RUNS, NO_LIMIT, NO_LIMIT, MOST_RUNS, NO_LIMIT, NO_LIMIT)
+_NO_LIMITS: Final = JobRetention(
+    UNLIMITED_RUNS,
+    UNLIMITED_AGE_OR_SIZE,
+    UNLIMITED_AGE_OR_SIZE,
+    UNLIMITED_RUNS,
+    UNLIMITED_AGE_OR_SIZE,
+    UNLIMITED_AGE_OR_SIZE,
+)
 
 
-def limits(retention: Kept) -> dict[str, int]:
+def retention_overrides(retention: JobRetention) -> dict[str, int]:
     """Return the limits that a job sets itself, by field name. They override the servers' retention settings."""
     fields = msgspec.structs.asdict(retention)
     return {name: value or getattr(_NO_LIMITS, name) for name, value in fields.items() if value is not None}

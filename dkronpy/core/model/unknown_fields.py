@@ -12,12 +12,12 @@ from typing import Any, Final, cast, get_args, get_origin
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.options import executors, processors
-from dkronpy.core.options.options import Description, OptionReader, option_types
-from dkronpy.core.values.document import Document, written_fields
+from dkronpy.core.options.options import OptionReader, PluginDescription, option_types
+from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
 
-MAX_FOUND: Final = 50
+MAX_REPORTED_FIELDS: Final = 50
 _MAX_FIELD_NAME_CHARS: Final = 64
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
     "after": ("depends_on",),
@@ -83,7 +83,7 @@ _OPPOSITES: Final = {
 """Other systems' names for boolean fields that mean the opposite of ours."""
 
 
-def unknown_fields(
+def find_unknown_fields(
     record: type[Document], data: object, ignored: Collection[str] = frozenset()
 ) -> list[tuple[str, str]]:
     """Return (path, message with a suggestion) for each field of a decoded object, at any depth, that the record type
@@ -95,10 +95,10 @@ def unknown_fields(
     names = _inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
-    return list(islice(_check_object(record, fields, "", ()), MAX_FOUND))
+    return list(islice(_check_object(record, fields, "", ()), MAX_REPORTED_FIELDS))
 
 
-def check_names(data: Mapping[str, object], known: Collection[str]) -> None:
+def reject_synonyms(data: Mapping[str, object], known: Collection[str]) -> None:
     """Raise SpecError if a known field is missing but a synonym is given, such as `until` for `to`. Use this for
     requests in which falling back to the field's default would do harm."""
     names = {_normalize(name): name for name in known if name not in data}
@@ -110,7 +110,7 @@ def check_names(data: Mapping[str, object], known: Collection[str]) -> None:
         raise SpecError(errors)
 
 
-def suggested_field(name: str, known: Collection[str]) -> str:
+def suggest_field(name: str, known: Collection[str]) -> str:
     """Return the known field that a misspelt one probably means; empty if none is close. Known fields may be paths."""
     names = {_normalize(path.rpartition(".")[2]): path for path in reversed([*known])}
     words = [word for word in re.split(r"[\W_]+", name) if word]
@@ -145,7 +145,7 @@ def _check_object(
     for name, nested_type in records.items():
         if name not in data:
             continue
-        value = nested_type.expanded(data[name])
+        value = nested_type.expand_shorthand(data[name])
         if isinstance(value, dict):
             yield from _check_object(nested_type, cast("dict[Any, Any]", value), f"{path}{name}.", top_level or names)
         elif isinstance(value, list):
@@ -167,7 +167,7 @@ def _check_options(job: dict[Any, Any], top_level: Collection[str]) -> Iterator[
         yield from _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors)
     if isinstance(configs, dict):
         for name, options in cast("dict[Any, Any]", configs).items():
-            if isinstance(options, dict) and name in processors.READERS:
+            if isinstance(options, dict) and name in processors.BUILT_IN_PROCESSORS:
                 known = _processor_options(name)
                 yield from _check_keys(cast("dict[Any, Any]", options), known, f"processors.{name}.", (), ())
 
@@ -191,7 +191,7 @@ def _check_keys(
         elif (field_name := _OPPOSITES.get(_normalize(name))) in known:
             fix = f"; write {field_name} with the opposite value"
         else:
-            field_name = suggested_field(name, [*sorted(known), *inner])
+            field_name = suggest_field(name, [*sorted(known), *inner])
             synonym = next((other for other in _SYNONYMS.get(name, ()) if other in known and other != field_name), "")
             suggestion = f"{synonym} or {field_name}" if synonym and field_name.endswith(f".{name}") else field_name
             fix = f"; did you mean {suggestion}?" if field_name else hint(name)
@@ -201,7 +201,7 @@ def _check_keys(
 @functools.cache
 def _inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
     """Return the names of a record's fields, and the record type of each field that holds nested records."""
-    fields = written_fields(record)
+    fields = writable_fields(record)
     nested_type = {field.encode_name: inner for field in fields if (inner := _find_record_type(field.type)) is not None}
     return frozenset(field.encode_name for field in fields), nested_type
 
@@ -209,7 +209,7 @@ def _inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, t
 @functools.cache
 def _single_record_fields(record: type[Document]) -> tuple[str, ...]:
     """Return the names of the fields that contain one record, not a list of them."""
-    fields = {field.encode_name: field.type for field in written_fields(record)}
+    fields = {field.encode_name: field.type for field in writable_fields(record)}
     return tuple(name for name in _inspect_record(record)[1] if not _is_list(fields[name]))
 
 
@@ -238,22 +238,22 @@ class _RecordingOptions(dict[str, str]):
         return default
 
 
-def _executor_options(executor: Description | None) -> Set[str]:
+def _executor_options(executor: PluginDescription | None) -> Set[str]:
     """Return the options of an executor. If it is missing or unknown, return those of all executors."""
     if executor is not None:
         return option_types(executor).keys()
-    return {option.name for description in executors.known().values() for option in description.options}
+    return {option.name for description in executors.known_executors().values() for option in description.options}
 
 
-def _find_executor(executor: object) -> Description | None:
-    return executors.find(executor) if isinstance(executor, str) else None
+def _find_executor(executor: object) -> PluginDescription | None:
+    return executors.find_executor(executor) if isinstance(executor, str) else None
 
 
 def _hint_other_executors(option: str) -> str:
     """Return the end of a message that names the executors which do have this option."""
     owners = [
         name
-        for name, executor in sorted(executors.known().items())
+        for name, executor in sorted(executors.known_executors().items())
         if option in {each.name for each in executor.options}
     ]
     return f"; it is an option of {' and '.join(owners)}" if owners else ""
@@ -262,5 +262,5 @@ def _hint_other_executors(option: str) -> str:
 @functools.cache
 def _processor_options(processor: str) -> frozenset[str]:
     options = _RecordingOptions()
-    processors.READERS[processor](OptionReader("", options))
+    processors.BUILT_IN_PROCESSORS[processor](OptionReader("", options))
     return frozenset(options.names)

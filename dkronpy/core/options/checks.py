@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 NAGIOS: Final = "nagios"
 """The value of `executor_config.exit_codes` that makes a job a check."""
-MAX_FIGURES: Final = 20
-MAX_LABEL: Final = 64
+MAX_VALUES_PER_CHECK: Final = 20
+MAX_LABEL_CHARS: Final = 64
 _ITEM_PATTERN: Final = re.compile(r"""\s*(?:'((?:[^']|'')+)'|([^\s='|]+))=([^\s;]*)(?:;\S*)?(?=\s|$)""")
 """label=value;warning;critical;minimum;maximum"""
 _VALUE_PATTERN: Final = re.compile(
@@ -43,7 +43,7 @@ _STATUS_BY_EXIT_CODE: Final = (CheckStatus.OK, CheckStatus.WARNING, CheckStatus.
 _SEVERITY_ORDER: Final = (*CheckStatus,)
 
 
-class Figure(NamedTuple):
+class PerformanceValue(NamedTuple):
     """One item of performance data. `unit` is as the plugin writes it: `s`, `%`, `MB`, `c` for a counter."""
 
     label: str
@@ -56,38 +56,38 @@ def is_check(config: Mapping[str, str]) -> bool:
     return config.get("exit_codes") == NAGIOS
 
 
-def check_status(exit_code: int | None, *, by_itself: bool) -> CheckStatus:
+def check_status(exit_code: int | None, *, exited_by_itself: bool) -> CheckStatus:
     """Return the meaning of an exit code. An execution that was killed, timed out or lost has not exited by itself."""
-    if not by_itself or exit_code is None or not 0 <= exit_code < len(_STATUS_BY_EXIT_CODE):
+    if not exited_by_itself or exit_code is None or not 0 <= exit_code < len(_STATUS_BY_EXIT_CODE):
         return CheckStatus.UNKNOWN
     return _STATUS_BY_EXIT_CODE[exit_code]
 
 
-def worst(statuses: Iterable[CheckStatus]) -> CheckStatus:
+def worst_status(statuses: Iterable[CheckStatus]) -> CheckStatus:
     """Return the worst of the statuses, or `NONE` if there are none."""
     return max(statuses, key=_SEVERITY_ORDER.index, default=CheckStatus.NONE)
 
 
-def figures(output: bytes) -> list[Figure]:
+def parse_performance_data(output: bytes) -> list[PerformanceValue]:
     """Return the performance data in a plugin's output. Malformed items and repeated labels are skipped."""
-    by_label: dict[str, Figure] = {}
+    by_label: dict[str, PerformanceValue] = {}
     for item in _parse_items(output.decode("utf-8", "replace")):
         by_label.setdefault(item.label, item)
-        if len(by_label) == MAX_FIGURES:
+        if len(by_label) == MAX_VALUES_PER_CHECK:
             break
     return list(by_label.values())
 
 
-def _parse_items(text: str) -> Iterator[Figure]:
+def _parse_items(text: str) -> Iterator[PerformanceValue]:
     position = 0
     data = _performance_section(text)
     while position < len(data):
         if match := _ITEM_PATTERN.match(data, position):
             position = match.end()
             if value := _VALUE_PATTERN.fullmatch(match[3]):
-                label = (match[1] or match[2]).replace("''", "'")[:MAX_LABEL]
+                label = (match[1] or match[2]).replace("''", "'")[:MAX_LABEL_CHARS]
                 number = value[1].replace(",", ".") + (f"e{value[2]}" if value[2] else "")
-                yield Figure(label, float(number), value[3])
+                yield PerformanceValue(label, float(number), value[3])
         else:  # Skip a malformed word.
             rest = data[position:].lstrip()
             word = rest.split(None, 1)[0] if rest else ""

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.core.options.options import GO_TRUE
-from dkronpy.core.options.shell import SHELL_FIX, needs_shell, shell_syntax
+from dkronpy.core.options.options import GO_TRUE_WORDS
+from dkronpy.core.options.shell import SHELL_FIX, find_shell_syntax, shell_syntax_warning
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -24,10 +24,10 @@ _LIST_FIX: Final = "write the command as one text, as in a shell, and set execut
 _ENTRYPOINT_FIX: Final = "write it as command instead, and set executor_config.shell to true"
 
 
-def with_script(executor: str, config: Mapping[str, str]) -> Mapping[str, str]:
+def keep_shell_command_whole(executor: str, config: Mapping[str, str]) -> Mapping[str, str]:
     """Return a config in which a command for a shell is a list of one item, so that it is not split into words."""
     option = _COMMAND_OPTIONS.get(executor)
-    if option is None or config.get("shell") not in GO_TRUE or not config.get(option, "").strip():
+    if option is None or config.get("shell") not in GO_TRUE_WORDS or not config.get(option, "").strip():
         return config
     words = _parse_json_list(config[option]) or [config[option]]
     return {**config, option: msgspec.json.encode([shlex.join(words)] if words[1:] else words).decode()}
@@ -39,13 +39,13 @@ def command_warnings(executor: str, config: Mapping[str, str]) -> list[tuple[str
         return []
     text = config.get(option, "")
     words = _parse_json_list(text)
-    if config.get("shell") in GO_TRUE and len(words) < 2:
+    if config.get("shell") in GO_TRUE_WORDS and len(words) < 2:
         return []
     is_comma_separated = not words and (option == "overrides" or "," in "".join(text.split()[:1]))
     fix = _LIST_FIX if words or is_comma_separated else SHELL_FIX
     entrypoint_syntax = _find_syntax(config.get("entrypoint", ""))
     warnings = [(option, _find_syntax(text), fix), ("entrypoint", entrypoint_syntax, _ENTRYPOINT_FIX)]
-    return [(f"executor_config.{name}", needs_shell(syntax, fix)) for name, syntax, fix in warnings if syntax]
+    return [(f"executor_config.{name}", shell_syntax_warning(syntax, fix)) for name, syntax, fix in warnings if syntax]
 
 
 def _find_syntax(text: str) -> tuple[str, ...]:
@@ -53,8 +53,8 @@ def _find_syntax(text: str) -> tuple[str, ...]:
     operator."""
     if words := _parse_json_list(text):
         arguments = (word if _OPERATOR_PATTERN.fullmatch(word) else "x" for word in words[1:])
-        return shell_syntax(" ".join([words[0], *arguments]))
-    return shell_syntax(_INLINE_SCRIPT_PATTERN.sub("", text))
+        return find_shell_syntax(" ".join([words[0], *arguments]))
+    return find_shell_syntax(_INLINE_SCRIPT_PATTERN.sub("", text))
 
 
 def _parse_json_list(text: str) -> list[str]:

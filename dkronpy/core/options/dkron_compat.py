@@ -11,9 +11,9 @@ from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
-from dkronpy.core.options.http import parse_codes
-from dkronpy.core.values.environment import environment_text, parse_environment, secrets_in
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.options.http import parse_status_codes
+from dkronpy.core.values.environment import find_secret_names, format_environment, parse_environment
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import parse_duration
 
 Notes = list[tuple[str, str]]
@@ -30,7 +30,7 @@ class Amendment(NamedTuple):
 _Rule = Callable[[str], Amendment | None]
 
 
-def lenient_config(executor: str, config: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
+def amend_executor_config(executor: str, config: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
     """Return an `executor_config` as Dkron uses it, and add what differs to `notes`."""
     options = _amend_options("executor_config", config, _RULES.get(executor, {}), notes)
     for option, needed in _DEPENDENT_OPTIONS.get(executor, ()):
@@ -40,7 +40,7 @@ def lenient_config(executor: str, config: Mapping[str, Any], notes: Notes) -> di
     return options
 
 
-def lenient_processor(name: str, options: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
+def amend_processor(name: str, options: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
     """Return the options of a processor as Dkron uses them, and add what differs to `notes`."""
     return _amend_options(f"processors.{name[:80]}", options, {"forward": _else_false, "onSuccess": _else_false}, notes)
 
@@ -70,7 +70,7 @@ def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
 
 
 def _is_boolean(text: str) -> bool:
-    return isinstance(as_switch(text), bool) or bool(secrets_in(text))
+    return isinstance(as_bool(text), bool) or bool(find_secret_names(text))
 
 
 def _else_false(text: str) -> Amendment | None:
@@ -86,12 +86,12 @@ def _else_true(text: str) -> Amendment | None:
 
 
 def _amend_env(text: str) -> Amendment | None:
-    if "\0" in text or _is_parsable(lambda text: parse_environment(environment_text(text)), text):
+    if "\0" in text or _is_parsable(lambda text: parse_environment(format_environment(text)), text):
         return None
     parts = [part.partition("=") for part in text.split(",")]
     variables = {name: value for name, equals, value in parts if name and equals}
     message = "is split at every comma, and what is not NAME=VALUE is ignored: write env as an object"
-    return Amendment(environment_text(variables) if variables else None, message)
+    return Amendment(format_environment(variables) if variables else None, message)
 
 
 def _amend_headers(text: str) -> Amendment | None:
@@ -120,13 +120,13 @@ def _amend_timeout(text: str) -> Amendment | None:
 
 def _amend_status_codes(text: str) -> Amendment | None:
     codes = ",".join(code[0] for code in re.finditer(r"[0-9]{3}(?=,|$)", text))
-    if _is_parsable(parse_codes, text) or not codes:
+    if _is_parsable(parse_status_codes, text) or not codes:
         return None
     return Amendment(codes, f"has parts that are no status codes, which are ignored: write {codes[:80]}")
 
 
 def _amend_url(text: str) -> Amendment | None:
-    if " " not in text or secrets_in(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
+    if " " not in text or find_secret_names(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
         return None
     return Amendment(text.replace(" ", "%20"), "contains spaces, which are sent as %20: write them so")
 

@@ -12,15 +12,15 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.options.http import HTTP, HttpConfig, parse_http
-from dkronpy.core.options.options import ConfigError, Description, OptionReader, boolean
-from dkronpy.core.options.shell import SHELL, ShellConfig, parse_shell
+from dkronpy.core.options.http import HTTP_DESCRIPTION, HttpConfig, parse_http
+from dkronpy.core.options.options import ExecutorConfigError, OptionReader, PluginDescription, parse_boolean
+from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
-EXTERNAL: Final = "external"
+EXTERNAL_EXECUTOR: Final = "external"
 """The pseudo-executor of jobs that another scheduler starts, and whose hosts report the runs."""
-_BUILT_IN_DESCRIPTIONS: Final = {HTTP.name: HTTP, SHELL.name: SHELL}
-BUILT_IN: Final = frozenset(_BUILT_IN_DESCRIPTIONS)
+_BUILT_IN_DESCRIPTIONS: Final = {HTTP_DESCRIPTION.name: HTTP_DESCRIPTION, SHELL_DESCRIPTION.name: SHELL_DESCRIPTION}
+BUILT_IN_EXECUTORS: Final = frozenset(_BUILT_IN_DESCRIPTIONS)
 """The executors that every node has."""
 
 Problems = Sequence[tuple[str, str]]
@@ -36,20 +36,20 @@ class HostedConfig(msgspec.Struct, frozen=True, gc=False):
     kill_on_shutdown: bool = False
 
 
-Check = Callable[[Mapping[str, str]], Problems]
+ConfigCheck = Callable[[Mapping[str, str]], Problems]
 """Returns the problems in a config."""
 
-_installed: Final[dict[str, tuple[Description, Check | None]]] = {}
-_shared: Final[dict[str, Description]] = {}
+_installed: Final[dict[str, tuple[PluginDescription, ConfigCheck | None]]] = {}
+_shared: Final[dict[str, PluginDescription]] = {}
 """The executors as the cluster describes them, which need not be installed here."""
 
 
-def learn(description: Description, check: Check | None = None) -> None:
+def register_installed(description: PluginDescription, check: ConfigCheck | None = None) -> None:
     """Register an executor that is installed here. `check` validates options beyond what the description says."""
     _installed[description.name] = description, check
 
 
-def share(name: str, description: Description | None) -> None:
+def register_from_cluster(name: str, description: PluginDescription | None) -> None:
     """Register an executor as the cluster describes it, or remove it with None. This takes precedence over the local
     installation, so that all servers validate a job alike."""
     if description is None:
@@ -58,28 +58,28 @@ def share(name: str, description: Description | None) -> None:
         _shared[name] = description
 
 
-def known() -> Mapping[str, Description]:
+def known_executors() -> Mapping[str, PluginDescription]:
     """Return the executors that jobs can have."""
     installed = {name: description for name, (description, _) in _installed.copy().items()}
     return {**_BUILT_IN_DESCRIPTIONS, **installed, **_shared}
 
 
-def find(executor: str) -> Description | None:
+def find_executor(executor: str) -> PluginDescription | None:
     """Return the executor of this name, or None if it is not known."""
     return _shared.get(executor) or _BUILT_IN_DESCRIPTIONS.get(executor) or _installed.get(executor, (None,))[0]
 
 
-def check(executor: str, config: Mapping[str, str]) -> Problems:
+def check_executor_config(executor: str, config: Mapping[str, str]) -> Problems:
     """Return the problems in a job's executor and its config. Ignores unknown keys of the config."""
-    if executor == EXTERNAL:
+    if executor == EXTERNAL_EXECUTOR:
         return []
-    if executor not in BUILT_IN:
-        if (description := find(executor)) is None:
+    if executor not in BUILT_IN_EXECUTORS:
+        if (description := find_executor(executor)) is None:
             return [("executor", _unknown_executor_message(executor))]
         installed, full_check = _installed.get(executor, (None, None))
         if full_check is not None and installed == description:
             return full_check(config)
-        return description.read("executor_config", config)[1]
+        return description.parse_options("executor_config", config)[1]
     return [*_check_built_in(executor, tuple(config.items()))]
 
 
@@ -87,19 +87,21 @@ def check(executor: str, config: Mapping[str, str]) -> Problems:
 def _check_built_in(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
     """Return the problems in a config. This is cached, because writing one job checks its config several times."""
     try:
-        parse(executor, dict(config))
-    except ConfigError as error:
+        parse_executor_config(executor, dict(config))
+    except ExecutorConfigError as error:
         return error.problems
     return []
 
 
-def failures(executor: str, config: Mapping[str, str]) -> Problems:
+def config_warnings(executor: str, config: Mapping[str, str]) -> Problems:
     """Return the problems in a config as warnings, for a job that is stored in spite of them."""
-    return [(field, f"{problem}; until then, every run fails") for field, problem in check(executor, config)]
+    return [
+        (field, f"{problem}; until then, every run fails") for field, problem in check_executor_config(executor, config)
+    ]
 
 
 def _unknown_executor_message(executor: str) -> str:
-    names = (*sorted(known()), EXTERNAL)
+    names = (*sorted(known_executors()), EXTERNAL_EXECUTOR)
     choices = f"write one of {', '.join(names)}"
     if not executor:
         return f"is missing: {choices}"
@@ -108,24 +110,24 @@ def _unknown_executor_message(executor: str) -> str:
     return f"{executor[:80]!r} is not known: {fix}"
 
 
-def parse(executor: str, config: Mapping[str, str]) -> ShellConfig | HttpConfig | HostedConfig:
+def parse_executor_config(executor: str, config: Mapping[str, str]) -> ShellConfig | HttpConfig | HostedConfig:
     """Read a job's `executor_config`. Raises ExecutorConfigError with every problem found."""
-    if executor == SHELL.name:
+    if executor == SHELL_DESCRIPTION.name:
         return parse_shell(config)
-    if executor == HTTP.name:
+    if executor == HTTP_DESCRIPTION.name:
         return parse_http(config)
-    if not executor or executor == EXTERNAL:
+    if not executor or executor == EXTERNAL_EXECUTOR:
         problem = "the job runs elsewhere: no node can start it" if executor else "is missing"
-        raise ConfigError([("executor", problem)])
+        raise ExecutorConfigError([("executor", problem)])
     reader = OptionReader("executor_config", config)
     parsed = HostedConfig(**reader.read_given(_HOSTED_OPTIONS))
     if reader.problems:
-        raise ConfigError(reader.problems)
+        raise ExecutorConfigError(reader.problems)
     return parsed
 
 
 _HOSTED_OPTIONS: Final = {
     "timeout": ("timeout", parse_duration),
     "kill_grace": ("grace", parse_duration),
-    "kill_on_shutdown": ("kill_on_shutdown", boolean),
+    "kill_on_shutdown": ("kill_on_shutdown", parse_boolean),
 }

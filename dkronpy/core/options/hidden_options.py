@@ -9,37 +9,37 @@ from collections.abc import Mapping
 from typing import Any, Final, Protocol
 
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description, OptionType
-from dkronpy.core.options.processors import PROCESSORS, READERS
-from dkronpy.core.values.environment import placeholder, without_placeholders
+from dkronpy.core.options.options import OptionType, PluginDescription
+from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PROCESSORS
+from dkronpy.core.values.environment import secret_placeholder, without_placeholders
 from dkronpy.core.values.passwords import has_private_key, is_secret_name
 from dkronpy.core.values.scalars import as_choice
 
-HIDDEN: Final = placeholder("(hidden)")
+HIDDEN_MARKER: Final = secret_placeholder("(hidden)")
 """The marker names a secret that can't exist, so servers of earlier releases refuse to store it as the value."""
-CHANGED: Final = placeholder("(changed)")
+CHANGED_MARKER: Final = secret_placeholder("(changed)")
 """The marker for a hidden value that differs from the previous version of the job."""
-NOTHING_HIDDEN: Final = (
+NOTHING_HIDDEN_MESSAGE: Final = (
     "stands for a hidden value, but no job of this name and executor has one here: write the value again, or store it "
     "with dkron secret set NAME and write {{secret: NAME}}"
 )
-_MARKERS: Final = (HIDDEN, CHANGED)
+_MARKERS: Final = (HIDDEN_MARKER, CHANGED_MARKER)
 _MAX_PATH_CHARS: Final = 255
 
 # ---- Which options are hidden.
 
 
-def of_executor(executor: str, config: Mapping[str, str]) -> list[str]:
+def hidden_executor_options(executor: str, config: Mapping[str, str]) -> list[str]:
     """Return the names of the options in an `executor_config` whose values are hidden."""
-    return [] if executor in executors.BUILT_IN else _find_hidden(executors.find(executor), config)
+    return [] if executor in executors.BUILT_IN_EXECUTORS else _find_hidden(executors.find_executor(executor), config)
 
 
-def of_processor(processor: str, options: Mapping[str, str]) -> list[str]:
+def hidden_processor_options(processor: str, options: Mapping[str, str]) -> list[str]:
     """Return the names of a processor's options whose values are hidden."""
-    return [] if processor in READERS else _find_hidden(PROCESSORS.known.get(processor), options)
+    return [] if processor in BUILT_IN_PROCESSORS else _find_hidden(PROCESSORS.known.get(processor), options)
 
 
-def _find_hidden(plugin: Description | None, options: Mapping[str, str]) -> list[str]:
+def _find_hidden(plugin: PluginDescription | None, options: Mapping[str, str]) -> list[str]:
     """Return the options that hold secrets in plain text. For an unknown plug-in, guess by names and values."""
     if plugin is None:
         names = [name for name, text in options.items() if is_secret_name(name) or has_private_key(text)]
@@ -50,7 +50,7 @@ def _find_hidden(plugin: Description | None, options: Mapping[str, str]) -> list
 
 
 @functools.lru_cache(200)
-def _declared_secrets(plugin: Description) -> tuple[tuple[str, OptionType], ...]:
+def _declared_secrets(plugin: PluginDescription) -> tuple[tuple[str, OptionType], ...]:
     return tuple((option.name, option.type) for option in plugin.options if option.type.is_secret)
 
 
@@ -62,7 +62,7 @@ def _is_key_path(type: OptionType, text: str) -> bool:
 # ---- Showing a job.
 
 
-class Configured(Protocol):
+class JobOptions(Protocol):
     """The part of a job that has options."""
 
     @property
@@ -73,32 +73,35 @@ class Configured(Protocol):
     def processors(self) -> Mapping[str, Mapping[str, str]]: ...
 
 
-def shown_options(job: Configured, before: Configured) -> dict[str, Any]:
+def mask_hidden_options(job: JobOptions, before: JobOptions) -> dict[str, Any]:
     """Return the job's fields that have hidden values, with markers in their place. A value gets `CHANGED_MARKER` if
     the version `before` has a different one."""
     fields: dict[str, Any] = {}
-    if names := of_executor(job.executor, job.executor_config):
+    if names := hidden_executor_options(job.executor, job.executor_config):
         old = before.executor_config
-        old_names = names if before is job else of_executor(before.executor, old)
+        old_names = names if before is job else hidden_executor_options(before.executor, old)
         fields["executor_config"] = _mask(job.executor_config, names, {name: old[name] for name in old_names})
     for processor, options in job.processors.items():
-        if names := of_processor(processor, options):
+        if names := hidden_processor_options(processor, options):
             masked = _mask(options, names, before.processors.get(processor, {}))
             fields["processors"] = {**fields.get("processors", job.processors), processor: masked}
     return fields
 
 
 def _mask(options: Mapping[str, str], names: list[str], old: Mapping[str, str]) -> dict[str, str]:
-    return {**options, **{name: HIDDEN if old.get(name, options[name]) == options[name] else CHANGED for name in names}}
+    return {
+        **options,
+        **{name: HIDDEN_MARKER if old.get(name, options[name]) == options[name] else CHANGED_MARKER for name in names},
+    }
 
 
 # ---- Writing a job back.
 
 
-def stand_ins(data: Mapping[str, Any]) -> list[str]:
+def find_marker_fields(data: Mapping[str, Any]) -> list[str]:
     """Return the paths of the fields in a job's JSON object that hold a marker."""
     config = _as_dict(data.get("executor_config"))
-    if not data.get("processors") and HIDDEN not in config.values() and CHANGED not in config.values():
+    if not data.get("processors") and HIDDEN_MARKER not in config.values() and CHANGED_MARKER not in config.values():
         return []  # This is the case for nearly all jobs.
     fields = [f"executor_config.{name}" for name, text in config.items() if text in _MARKERS]
     for processor, options in _as_dict(data.get("processors")).items():
@@ -106,7 +109,7 @@ def stand_ins(data: Mapping[str, Any]) -> list[str]:
     return fields
 
 
-def with_hidden(data: dict[str, Any], old: Configured) -> dict[str, Any]:
+def restore_hidden_options(data: dict[str, Any], old: JobOptions) -> dict[str, Any]:
     """Return a job's JSON object with its markers replaced by the values of the `old` job. A value is never moved to
     another option or executor, where it might be shown."""
     data = {**data}

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from dkronpy.core.options.options import (
-    ConfigError,
-    Description,
-    Option,
+    ExecutorConfigError,
     OptionReader,
     OptionType,
-    boolean,
-    http_url,
-    text_without_nul,
+    PluginDescription,
+    PluginOption,
+    parse_boolean,
+    reject_nul,
+    validate_http_url,
 )
 from dkronpy.core.values.environment import is_url_with_secrets, without_placeholders
-from dkronpy.core.values.go_pattern import Pattern, PatternError, compiled
+from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
 if TYPE_CHECKING:
@@ -41,9 +41,9 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     headers: tuple[tuple[str, str], ...]
     body: str
     timeout: DurationNs
-    codes: tuple[int, ...]
+    success_codes: tuple[int, ...]
     """Status codes that mean success. Empty: 200 … 299."""
-    pattern: Pattern | None
+    body_pattern: Pattern | None
     """The response's body must contain a match."""
     debug: bool
     verify: bool
@@ -54,8 +54,8 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     """This and the two fields above are paths of PEM files. The defaults are no client certificate and system CAs."""
     authorities_pem: str
     """The CA certificates as text, instead of a file."""
-    direct: bool
-    written_url: str = ""
+    bypass_proxy: bool
+    display_url: str = ""
     """The URL to show in messages if secrets were filled into `url`. It has their placeholders instead."""
 
 
@@ -70,32 +70,32 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
         headers=reader.read("headers", _parse_headers, ()),
         body=reader.read("body", str, ""),
         timeout=reader.read("timeout", parse_duration, 30 * SECOND),
-        codes=reader.read("expectCode", parse_codes, ()),
-        pattern=reader.read("expectBody", _compile_pattern, None),
-        debug=reader.read("debug", boolean, False),
-        verify=not reader.read("tlsNoVerifyPeer", boolean, False),
-        certificate=reader.read("tlsCertificateFile", text_without_nul, ""),
-        key=reader.read("tlsCertificateKeyFile", text_without_nul, ""),
-        authorities=reader.read("tlsRootCAsFile", text_without_nul, ""),
+        success_codes=reader.read("expectCode", parse_status_codes, ()),
+        body_pattern=reader.read("expectBody", _compile_pattern, None),
+        debug=reader.read("debug", parse_boolean, False),
+        verify=not reader.read("tlsNoVerifyPeer", parse_boolean, False),
+        certificate=reader.read("tlsCertificateFile", reject_nul, ""),
+        key=reader.read("tlsCertificateKeyFile", reject_nul, ""),
+        authorities=reader.read("tlsRootCAsFile", reject_nul, ""),
         authorities_pem=reader.read("tlsRootCAs", _parse_certificates, ""),
-        direct=reader.read("noProxy", boolean, False),
+        bypass_proxy=reader.read("noProxy", parse_boolean, False),
     )
     if parsed.key and not parsed.certificate:
-        reader.complain("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
+        reader.add_problem("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
     if parsed.authorities and parsed.authorities_pem:
-        reader.complain("tlsRootCAs", "is set, and so is tlsRootCAsFile: write only one of them")
+        reader.add_problem("tlsRootCAs", "is set, and so is tlsRootCAsFile: write only one of them")
     if reader.problems:
-        raise ConfigError(reader.problems)
+        raise ExecutorConfigError(reader.problems)
     return parsed
 
 
 def _parse_url(text: str) -> str:
     """Validate a URL, with dummy values for its secrets. A secret at the beginning may supply the scheme and host."""
     if not is_url_with_secrets(text):
-        return http_url(text)
+        return validate_http_url(text)
     sample = without_placeholders(text, "1")
     try:
-        http_url(f"http://host/{sample}" if text.startswith("{{") else sample)
+        validate_http_url(f"http://host/{sample}" if text.startswith("{{") else sample)
     except ValueError:
         raise ValueError(f"{text[:80]!r} is not a URL: write http://host/path or https://host/path") from None
     return text
@@ -132,7 +132,7 @@ def _parse_certificates(text: str) -> str:
     return "\n".join(certificates)
 
 
-def parse_codes(text: str) -> tuple[int, ...]:
+def parse_status_codes(text: str) -> tuple[int, ...]:
     """Read status codes separated by commas. Raises ValueError."""
     codes = [code.strip() for code in text.split(",") if code.strip()]
     for code in codes:
@@ -150,27 +150,29 @@ def _compile_pattern(text: str) -> Pattern:
             return re.compile(text)
     except (re.error, OverflowError, RecursionError) as error:
         with suppress(PatternError):
-            return compiled(text)  # Some syntax only exists in Go, such as \p{L}
+            return compile_go_pattern(text)  # Some syntax only exists in Go, such as \p{L}
         raise ValueError(f"is not a regular expression ({error}): {fix}") from None
 
 
-HTTP: Final = Description(
+HTTP_DESCRIPTION: Final = PluginDescription(
     "http",
     "Sends a request and checks the response.",
     (
-        Option("method", description="The method, such as GET or POST.", required=True),
-        Option("url", description="Where to send the request.", required=True),
-        Option("headers", OptionType.LIST, 'Headers as "Name: value". An object has their names as keys.'),
-        Option("body", description="The body. An object is sent as JSON."),
-        Option("timeout", OptionType.DURATION, "How long the whole exchange may take.", default="30s"),
-        Option("expectCode", OptionType.LIST, "Status codes that mean success, such as 200,201. None: any 2xx."),
-        Option("expectBody", description="A regular expression. The response's body must contain a match."),
-        Option("debug", OptionType.BOOLEAN, "Writes the response's headers to the node's log."),
-        Option("tlsNoVerifyPeer", OptionType.BOOLEAN, "Accepts any certificate."),
-        Option("tlsCertificateFile", description="A PEM file with the client certificate."),
-        Option("tlsCertificateKeyFile", description="A PEM file with its key."),
-        Option("tlsRootCAsFile", description="A PEM file with the CAs to trust instead of the system's."),
-        Option("tlsRootCAs", description="The content of such a file, so that the nodes need none."),
-        Option("noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."),
+        PluginOption("method", description="The method, such as GET or POST.", required=True),
+        PluginOption("url", description="Where to send the request.", required=True),
+        PluginOption("headers", OptionType.LIST, 'Headers as "Name: value". An object has their names as keys.'),
+        PluginOption("body", description="The body. An object is sent as JSON."),
+        PluginOption("timeout", OptionType.DURATION, "How long the whole exchange may take.", default="30s"),
+        PluginOption("expectCode", OptionType.LIST, "Status codes that mean success, such as 200,201. None: any 2xx."),
+        PluginOption("expectBody", description="A regular expression. The response's body must contain a match."),
+        PluginOption("debug", OptionType.BOOLEAN, "Writes the response's headers to the node's log."),
+        PluginOption("tlsNoVerifyPeer", OptionType.BOOLEAN, "Accepts any certificate."),
+        PluginOption("tlsCertificateFile", description="A PEM file with the client certificate."),
+        PluginOption("tlsCertificateKeyFile", description="A PEM file with its key."),
+        PluginOption("tlsRootCAsFile", description="A PEM file with the CAs to trust instead of the system's."),
+        PluginOption("tlsRootCAs", description="The content of such a file, so that the nodes need none."),
+        PluginOption(
+            "noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."
+        ),
     ),
 )

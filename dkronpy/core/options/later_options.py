@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.core.options.options import GO_TRUE
+from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.values.environment import is_url_with_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-def later_option(executor: str, config: Mapping[str, str]) -> str:
+def find_newer_option(executor: str, config: Mapping[str, str]) -> str:
     """Return the name of an option in the config that nodes up to 0.2.0 don't know, or "" if there is none."""
-    if executor in ("docker", "kubernetes") and config.get("shell") in GO_TRUE:
+    if executor in ("docker", "kubernetes") and config.get("shell") in GO_TRUE_WORDS:
         return "shell"
     if executor == "http" and is_url_with_secrets(config.get("url", "")):
         return "url"
     return "passphrase" if executor == "ssh" and config.get("passphrase") else ""
 
 
-def in_words(option: str) -> str:
+def describe_newer_option(option: str) -> str:
     """Describe a result of `find_newer_option` for an error message."""
     return "secrets in a URL" if option == "url" else f"the option {option}"

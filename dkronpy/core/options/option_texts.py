@@ -13,11 +13,11 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.core.options.executors import BUILT_IN, EXTERNAL, find, known
-from dkronpy.core.options.options import Description, OptionType, boolean
-from dkronpy.core.options.shell import SHELL
-from dkronpy.core.values.environment import as_placeholder, environment_text, with_usual_placeholders
-from dkronpy.core.values.scalars import as_choice, as_switch, as_text, kind
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR, find_executor, known_executors
+from dkronpy.core.options.options import OptionType, PluginDescription, parse_boolean
+from dkronpy.core.options.shell import SHELL_DESCRIPTION
+from dkronpy.core.values.environment import as_placeholder, format_environment, normalize_placeholders
+from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_type
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
 _Converters = Mapping[str, Callable[[Any], Any]]
@@ -35,10 +35,14 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
     errors: list[tuple[str, str]] = []
     config, processors = job.get("executor_config"), job.get("processors")
     executor = job.get("executor")
-    if isinstance(executor, str) and find(executor) is None and as_choice(executor) in (*known(), EXTERNAL):
+    if (
+        isinstance(executor, str)
+        and find_executor(executor) is None
+        and as_choice(executor) in (*known_executors(), EXTERNAL_EXECUTOR)
+    ):
         job = {**job, "executor": as_choice(executor)}
     if isinstance(config, dict) and config:
-        converters = _converters_for(find(str(job.get("executor"))) or SHELL)
+        converters = _converters_for(find_executor(str(job.get("executor"))) or SHELL_DESCRIPTION)
         options = _convert_options(config, converters, "executor_config", errors)
         job = job if options is config else {**job, "executor_config": options}
     if isinstance(processors, dict) and processors:
@@ -74,9 +78,9 @@ def _convert_options(
 def _convert_boolean(value: Any) -> Any:
     text = as_text(value)
     try:
-        boolean(text)
+        parse_boolean(text)
     except (ValueError, TypeError):
-        return as_text(as_switch(text))
+        return as_text(as_bool(text))
     return text
 
 
@@ -131,7 +135,7 @@ def _convert_text(value: Any) -> Any:
 
 def _convert_url(value: Any) -> Any:
     text = as_placeholder(value)
-    return with_usual_placeholders(text) if isinstance(text, str) else text
+    return normalize_placeholders(text) if isinstance(text, str) else text
 
 
 def _convert_headers(value: Any) -> Any:
@@ -140,7 +144,9 @@ def _convert_headers(value: Any) -> Any:
     if isinstance(value, dict):
         headers = {name: as_text(as_placeholder(text)) for name, text in cast("dict[str, object]", value).items()}
         if wrong := next((name for name, text in headers.items() if not isinstance(text, str)), None):
-            raise ValueError(f'{wrong[:80]} must be a string, not {kind(headers[wrong])}: write "" for an empty one')
+            raise ValueError(
+                f'{wrong[:80]} must be a string, not {describe_type(headers[wrong])}: write "" for an empty one'
+            )
         value = [f"{name}: {text}" for name, text in headers.items()]
     return msgspec.json.encode(value).decode() if isinstance(value, list) else value
 
@@ -158,7 +164,7 @@ _TYPE_CONVERTERS: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
     OptionType.SIZE: _convert_size,
     OptionType.LIST: _convert_list,
     OptionType.COMMAND: _convert_list,
-    OptionType.MAP: environment_text,
+    OptionType.MAP: format_environment,
     OptionType.SECRET: _convert_text,
     OptionType.KEY: _convert_text,
 }
@@ -177,8 +183,12 @@ _SPECIAL_CONVERTERS: Final[Mapping[str, _Converters]] = {
 
 
 @functools.lru_cache(100)
-def _converters_for(executor: Description) -> _Converters:
-    by_type = _TYPE_CONVERTERS if executor.name in BUILT_IN else {**_TYPE_CONVERTERS, OptionType.TEXT: _convert_text}
+def _converters_for(executor: PluginDescription) -> _Converters:
+    by_type = (
+        _TYPE_CONVERTERS
+        if executor.name in BUILT_IN_EXECUTORS
+        else {**_TYPE_CONVERTERS, OptionType.TEXT: _convert_text}
+    )
     converters = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
     return {**converters, **_SPECIAL_CONVERTERS.get(executor.name, {})}
 

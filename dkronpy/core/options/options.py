@@ -17,11 +17,11 @@ from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 # ---- Reads the text options of executors and processors.
 
 _T = TypeVar("_T")
-GO_TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
+GO_TRUE_WORDS: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
 _GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 
 
-class ConfigError(ValueError):
+class ExecutorConfigError(ValueError):
     """Raised for an invalid `executor_config`. `problems` holds (field path, message that names the fix) pairs."""
 
     def __init__(self, problems: list[tuple[str, str]]) -> None:
@@ -47,7 +47,7 @@ class OptionReader:
         try:
             return parse(text)
         except ValueError as error:
-            self.complain(name, str(error))
+            self.add_problem(name, str(error))
             return default
 
     def read_given(self, options: Mapping[str, tuple[str, Callable[[str], Any]]]) -> dict[str, Any]:
@@ -64,32 +64,32 @@ class OptionReader:
 
     def require(self, name: str, fix: str) -> None:
         if not self._options.get(name, "").strip():
-            self.complain(name, f"is empty: {fix}")
+            self.add_problem(name, f"is empty: {fix}")
 
-    def reject_others(self) -> None:
+    def reject_unread(self) -> None:
         """Add a problem for each option that has not been read."""
         for name in self._options:
             if name not in self._read_names:
                 choices = ", ".join(sorted(set(self._read_names)))
-                self.complain(name[:80], f"is unknown: remove it, or write one of {choices}")
+                self.add_problem(name[:80], f"is unknown: remove it, or write one of {choices}")
 
-    def complain(self, name: str, message: str) -> None:
+    def add_problem(self, name: str, message: str) -> None:
         self.problems.append((f"{self._path}.{name}", message))
 
 
-def text_without_nul(text: str) -> str:
+def reject_nul(text: str) -> str:
     if "\0" in text:
         raise ValueError("contains a NUL character: remove it")
     return text
 
 
-def boolean(text: str) -> bool:
-    if text in GO_TRUE or text in _GO_FALSE_WORDS:
-        return text in GO_TRUE
+def parse_boolean(text: str) -> bool:
+    if text in GO_TRUE_WORDS or text in _GO_FALSE_WORDS:
+        return text in GO_TRUE_WORDS
     raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
 
 
-def http_url(text: str) -> str:
+def validate_http_url(text: str) -> str:
     fix = "write http://host/path or https://host/path"
     if any(char <= " " or char == "\x7f" for char in text):
         raise ValueError(f"{text[:80]!r} contains white space or control characters: {fix}")
@@ -139,7 +139,7 @@ class OptionType(StrEnum):
         return cls.TEXT
 
 
-class Option(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class PluginOption(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One option of a plug-in. `default` is the text that applies if the option is not given."""
 
     name: str
@@ -150,16 +150,16 @@ class Option(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     choices: tuple[str, ...] = ()
 
 
-class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cache_hash=True):
+class PluginDescription(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cache_hash=True):
     """The name and options of an executor, a notifier or a processor."""
 
     name: str
     description: str = ""
-    options: tuple[Option, ...] = ()
+    options: tuple[PluginOption, ...] = ()
     package: str = ""
     """The package that it belongs to, with its version; empty if it comes with dkronpy."""
 
-    def read(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
+    def parse_options(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
         """Return the values of the options that are given and valid, and the problems as (field below `path`, message
         that names the fix). Ignores unknown options."""
         reader = OptionReader(path, config)
@@ -173,12 +173,12 @@ class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cac
 
 
 @functools.lru_cache(200)
-def option_types(description: Description) -> Mapping[str, OptionType]:
+def option_types(description: PluginDescription) -> Mapping[str, OptionType]:
     """Return the type of each option by its name."""
     return {option.name: option.type for option in description.options}
 
 
-def _parser_for(option: Option) -> Callable[[str], Any]:
+def _parser_for(option: PluginOption) -> Callable[[str], Any]:
     def choice(text: str) -> str:
         if text not in option.choices:
             raise ValueError(f"{text[:80]!r} is unknown: write {' or '.join(option.choices)}")
@@ -214,19 +214,19 @@ def _parse_command(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] == "[":
         return _parse_list(text)
     try:
-        words = tuple(shlex.split(text_without_nul(text)))
+        words = tuple(shlex.split(reject_nul(text)))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
     return _parse_list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`
 
 
 _PARSERS_BY_TYPE: Final[Mapping[OptionType, Callable[[str], Any]]] = {
-    OptionType.TEXT: text_without_nul,
-    OptionType.SECRET: text_without_nul,
-    OptionType.KEY: text_without_nul,
+    OptionType.TEXT: reject_nul,
+    OptionType.SECRET: reject_nul,
+    OptionType.KEY: reject_nul,
     OptionType.INTEGER: _parse_integer,
     OptionType.NUMBER: _parse_number,
-    OptionType.BOOLEAN: boolean,
+    OptionType.BOOLEAN: parse_boolean,
     OptionType.DURATION: lambda text: parse_duration(text) / SECOND,
     OptionType.SIZE: parse_bytes,
     OptionType.LIST: _parse_list,

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from dkronpy.core.options.options import Description, OptionReader, boolean, http_url, text_without_nul
+from dkronpy.core.options.options import OptionReader, PluginDescription, parse_boolean, reject_nul, validate_http_url
 from dkronpy.core.values.units import SECOND, parse_duration
 
 # ---- The notifiers and processors that installed packages provide.
@@ -17,14 +17,14 @@ Problems: TypeAlias = Sequence[tuple[str, str]]
 """Problems as (field path, message that names the fix)."""
 
 
-class Packaged:
+class PluginRegistry:
     """The plug-ins of one kind."""
 
     def __init__(self) -> None:
-        self.known: Mapping[str, Description] = {}
+        self.known: Mapping[str, PluginDescription] = {}
         self._checks: dict[str, Callable[[Mapping[str, str]], Problems]] = {}
 
-    def learn(self, description: Description, check: Callable[[Mapping[str, str]], Problems]) -> None:
+    def register(self, description: PluginDescription, check: Callable[[Mapping[str, str]], Problems]) -> None:
         """Make a plug-in known. `check` returns the problems in its options."""
         self._checks[description.name] = check
         self.known = {**self.known, description.name: description}  # Copy it, because other threads may be reading it.
@@ -36,8 +36,8 @@ class Packaged:
         return texts
 
 
-NOTIFIERS: Final = Packaged()
-PROCESSORS: Final = Packaged()
+NOTIFIERS: Final = PluginRegistry()
+PROCESSORS: Final = PluginRegistry()
 
 
 # ---- Reads a job's `processors`: what the leader does with the output of each of its executions.
@@ -49,21 +49,21 @@ _SYSLOG_ADDRESS_PATTERN: Final = re.compile(r"(/[^\0]+)|(udp|tcp)://([^/:@\s]+|\
 _MAIL_ADDRESS_PATTERN: Final = re.compile(r"[^\s@,<>\"]+@[^\s@,<>\"]+")
 
 
-class Log(msgspec.Struct, frozen=True, gc=False):
+class LogProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Writes the output to the server's log."""
 
     forward: bool
     """Whether the history keeps the output. Otherwise it gets a note that says where the output is."""
 
 
-class Files(msgspec.Struct, frozen=True, gc=False):
+class FilesProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Writes the output to a file on the server."""
 
     forward: bool
     log_dir: str
 
 
-class Syslog(msgspec.Struct, frozen=True, gc=False):
+class SyslogProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Sends the output to a syslog daemon."""
 
     forward: bool
@@ -71,13 +71,13 @@ class Syslog(msgspec.Struct, frozen=True, gc=False):
     """The path of a socket, udp://HOST:PORT or tcp://HOST:PORT. Empty: the server's own daemon."""
 
 
-class Fluent(msgspec.Struct, frozen=True, gc=False):
+class FluentProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Sends the output to Fluentd or Fluent Bit."""
 
     forward: bool
 
 
-class Elasticsearch(msgspec.Struct, frozen=True, gc=False):
+class ElasticsearchProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Stores the output as a document in Elasticsearch."""
 
     forward: bool
@@ -89,7 +89,7 @@ class Elasticsearch(msgspec.Struct, frozen=True, gc=False):
     index: str
 
 
-class Email(msgspec.Struct, frozen=True, gc=False):
+class EmailProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Sends a mail about the execution."""
 
     provider: str
@@ -99,7 +99,7 @@ class Email(msgspec.Struct, frozen=True, gc=False):
     """Whether successes are reported as well as failures."""
 
 
-class Slack(msgspec.Struct, frozen=True, gc=False):
+class SlackProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Sends a message about the execution to Slack."""
 
     team: str
@@ -108,92 +108,105 @@ class Slack(msgspec.Struct, frozen=True, gc=False):
     on_success: bool
 
 
-class FromPackage(msgspec.Struct, frozen=True, gc=False):
+class PluginProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     """Passes the execution and its output to a plug-in."""
 
     forward: bool
     name: str
     options: Mapping[str, str]
-    timeout: float
+    timeout_seconds: float
 
 
-Processor = Log | Files | Syslog | Fluent | Elasticsearch | Email | Slack | FromPackage
+ProcessorConfig = (
+    LogProcessorConfig
+    | FilesProcessorConfig
+    | SyslogProcessorConfig
+    | FluentProcessorConfig
+    | ElasticsearchProcessorConfig
+    | EmailProcessorConfig
+    | SlackProcessorConfig
+    | PluginProcessorConfig
+)
 
 
-def read(name: str, options: Mapping[str, str]) -> tuple[Processor | None, list[tuple[str, str]]]:
+def parse_processor(name: str, options: Mapping[str, str]) -> tuple[ProcessorConfig | None, list[tuple[str, str]]]:
     """Return a processor and the problems in its options, as (field path such as `processors.log.forward`, message that
     names the fix). Unknown options are a problem, but don't matter otherwise. With any other problem, the processor is
     None."""
     if not is_known(name):
-        known = ", ".join((*READERS, *sorted(PROCESSORS.known)))
+        known = ", ".join((*BUILT_IN_PROCESSORS, *sorted(PROCESSORS.known)))
         problem = f"is unknown on this server: write one of {known}, or install its package on every server"
         return None, [(f"processors.{name[:80]}", problem)]
     given = {key: text for key, text in options.items() if key != _IGNORED_OPTION}
     reader = OptionReader(f"processors.{name}", given)
-    processor = READERS[name](reader) if name in READERS else _read_plugin(reader, name, given)
+    processor = BUILT_IN_PROCESSORS[name](reader) if name in BUILT_IN_PROCESSORS else _read_plugin(reader, name, given)
     usable = not reader.problems
-    reader.reject_others()
+    reader.reject_unread()
     return processor if usable else None, reader.problems
 
 
 def is_known(name: str) -> bool:
     """Return whether this process can run the processor."""
-    return name in READERS or name in PROCESSORS.known
+    return name in BUILT_IN_PROCESSORS or name in PROCESSORS.known
 
 
-def check(processors: Mapping[str, Mapping[str, str]]) -> list[tuple[str, str]]:
+def check_processors(processors: Mapping[str, Mapping[str, str]]) -> list[tuple[str, str]]:
     """Return the problems in a job's processors, see `parse_processor`."""
-    return [problem for name, options in processors.items() for problem in read(name, options)[1]]
+    return [problem for name, options in processors.items() for problem in parse_processor(name, options)[1]]
 
 
 _IGNORED_OPTION: Final = "reporting_node"
 """An option that Dkron itself adds to each processor."""
 
 
-def _read_elasticsearch(reader: OptionReader) -> Processor:
-    return Elasticsearch(
+def _read_elasticsearch(reader: OptionReader) -> ProcessorConfig:
+    return ElasticsearchProcessorConfig(
         _read_forward(reader),
         config=reader.read("config", str, ""),
-        urls=reader.read("url", read_urls, ("http://localhost:9200",)),
+        urls=reader.read("url", parse_urls, ("http://localhost:9200",)),
         index=reader.read("index", check_index, "dkron_logs"),
     )
 
 
-def _read_email(reader: OptionReader) -> Processor:
+def _read_email(reader: OptionReader) -> ProcessorConfig:
     _read_forward(reader)
     reader.require("emails", "write one or more addresses, separated by commas")
-    return Email(
+    return EmailProcessorConfig(
         provider=reader.read("provider", str, ""),
         emails=reader.read("emails", _parse_emails, ()),
-        on_success=reader.read("onSuccess", boolean, False),
+        on_success=reader.read("onSuccess", parse_boolean, False),
     )
 
 
-def _read_slack(reader: OptionReader) -> Processor:
+def _read_slack(reader: OptionReader) -> ProcessorConfig:
     _read_forward(reader)
     reader.require("team", "write the name of a team in the servers' dkron-processor-slack.yml")
-    return Slack(
+    return SlackProcessorConfig(
         team=reader.read("team", str, ""),
         channel=reader.read("channel", str, ""),
-        on_success=reader.read("onSuccess", boolean, False),
+        on_success=reader.read("onSuccess", parse_boolean, False),
     )
 
 
-def _read_plugin(reader: OptionReader, name: str, options: Mapping[str, str]) -> Processor:
+def _read_plugin(reader: OptionReader, name: str, options: Mapping[str, str]) -> ProcessorConfig:
     texts = PROCESSORS.read(name, options, reader)
     if reader.problems:
-        return FromPackage(forward=False, name=name, options=options, timeout=0)
+        return PluginProcessorConfig(forward=False, name=name, options=options, timeout_seconds=0)
     timeout = parse_duration(texts["timeout"]) / SECOND
     if not timeout:
-        reader.complain("timeout", "must be more than 0s")
-    return FromPackage(_read_forward(reader), name, options, timeout)
+        reader.add_problem("timeout", "must be more than 0s")
+    return PluginProcessorConfig(_read_forward(reader), name, options, timeout)
 
 
-READERS: Final[Mapping[str, Callable[[OptionReader], Processor]]] = {
-    "log": lambda reader: Log(_read_forward(reader)),
-    "files": lambda reader: Files(_read_forward(reader), reader.read("log_dir", _validate_directory, "/var/log/dkron")),
-    "syslog": lambda reader: Syslog(_read_forward(reader), reader.read("address", syslog_address, "")),
-    "fluent": lambda reader: Fluent(_read_forward(reader)),
+BUILT_IN_PROCESSORS: Final[Mapping[str, Callable[[OptionReader], ProcessorConfig]]] = {
+    "log": lambda reader: LogProcessorConfig(_read_forward(reader)),
+    "files": lambda reader: FilesProcessorConfig(
+        _read_forward(reader), reader.read("log_dir", _validate_directory, "/var/log/dkron")
+    ),
+    "syslog": lambda reader: SyslogProcessorConfig(
+        _read_forward(reader), reader.read("address", validate_syslog_address, "")
+    ),
+    "fluent": lambda reader: FluentProcessorConfig(_read_forward(reader)),
     "elasticsearch": _read_elasticsearch,
     "email": _read_email,
     "slack": _read_slack,
@@ -202,16 +215,16 @@ READERS: Final[Mapping[str, Callable[[OptionReader], Processor]]] = {
 
 def _read_forward(reader: OptionReader) -> bool:
     """Read the option `forward`. Mail and Slack ignore its value, but must read it so that it counts as known."""
-    return reader.read("forward", boolean, False)
+    return reader.read("forward", parse_boolean, False)
 
 
 def _validate_directory(text: str) -> str:
-    if not text_without_nul(text).startswith("/"):
+    if not reject_nul(text).startswith("/"):
         raise ValueError(f"{text[:80]!r} is not an absolute path: write one such as /var/log/dkron")
     return text
 
 
-def syslog_address(text: str) -> str:
+def validate_syslog_address(text: str) -> str:
     """Return the address of a syslog daemon. Raises ValueError."""
     match = _SYSLOG_ADDRESS_PATTERN.fullmatch(text)
     if match is None or int(match[4] or 1) not in range(1, 65536):
@@ -219,9 +232,9 @@ def syslog_address(text: str) -> str:
     return text
 
 
-def read_urls(text: str) -> tuple[str, ...]:
+def parse_urls(text: str) -> tuple[str, ...]:
     """Return the URLs in a list separated by commas. Raises ValueError."""
-    return tuple(http_url(url.strip()).rstrip("/") for url in text.split(",") if url.strip())
+    return tuple(validate_http_url(url.strip()).rstrip("/") for url in text.split(",") if url.strip())
 
 
 def check_index(text: str) -> str:

@@ -15,13 +15,13 @@ import msgspec
 
 from dkronpy.core.options.checks import NAGIOS
 from dkronpy.core.options.options import (
-    ConfigError,
-    Description,
-    Option,
+    ExecutorConfigError,
     OptionReader,
     OptionType,
-    boolean,
-    text_without_nul,
+    PluginDescription,
+    PluginOption,
+    parse_boolean,
+    reject_nul,
 )
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 # ---- Finds shell syntax in commands that run without a shell.
 
-SH: Final = ("/bin/sh", "-c")
+SHELL_ARGV: Final = ("/bin/sh", "-c")
 """The arguments that precede the command if the option `shell` is true."""
 SHELL_FIX: Final = "set executor_config.shell to true, or put plain text in single quotes"
 _SPECIAL_CHAR_PATTERN: Final = re.compile(r"[|&;<>$`*~#\n]")
@@ -56,14 +56,14 @@ _LOOKALIKE_PATTERN: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—
 """Quotes, hyphens and blanks of web pages and word processors, where programs need plain ones."""
 
 
-def lookalike(command: str) -> str:
+def find_lookalike_char(command: str) -> str:
     """Return the first character in a command that only looks like a quote, a hyphen or a blank; "" if there is none.
     Quoted text is ignored."""
     match = None if command.isascii() else _LOOKALIKE_PATTERN.search(_QUOTED_PATTERN.sub("x", command))
     return match[0] if match else ""
 
 
-def shell_syntax(command: str) -> tuple[str, ...]:
+def find_shell_syntax(command: str) -> tuple[str, ...]:
     """Return the parts of a command that need a shell: operators, `$`, `*`, `~`, backticks, and `line breaks`.
 
     Quoted and escaped text is plain, except for `$` and backticks in double quotes."""
@@ -87,7 +87,7 @@ def shell_syntax(command: str) -> tuple[str, ...]:
     return tuple(syntax)
 
 
-def needs_shell(syntax: Sequence[str], fix: str = SHELL_FIX) -> str:
+def shell_syntax_warning(syntax: Sequence[str], fix: str = SHELL_FIX) -> str:
     """Return the warning about what `find_shell_syntax` has found."""
     *others, last = (part if part[0].isalpha() else f"'{part}'" for part in syntax)
     return f"contains {', '.join(others)}{' and ' * bool(others)}{last}, which only a shell understands: {fix}"
@@ -150,22 +150,22 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     """Parse an `executor_config`. Raises ExecutorConfigError with every problem found."""
     reader = OptionReader("executor_config", config)
     reader.require("command", "write the command to run")
-    through_shell = reader.read("shell", boolean, False)
+    through_shell = reader.read("shell", parse_boolean, False)
     user, group = reader.read("su", _parse_account, ("", ""))
     argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
     parsed = ShellConfig(argv, user, group, **reader.read_given(_SHELL_OPTIONS))
     reader.read("exit_codes", _validate_exit_codes, "")
     if parsed.jenkins_env and not parsed.run_dir:
-        reader.complain("jenkins_env", "needs run_dir, which is its WORKSPACE: set run_dir to true")
+        reader.add_problem("jenkins_env", "needs run_dir, which is its WORKSPACE: set run_dir to true")
     if parsed.output_file and not parsed.run_dir:
-        reader.complain("output_file", "needs run_dir, where the file is: set run_dir to true")
+        reader.add_problem("output_file", "needs run_dir, where the file is: set run_dir to true")
     if reader.problems:
-        raise ConfigError(reader.problems)
+        raise ExecutorConfigError(reader.problems)
     return parsed
 
 
 def _validate_argument(text: str) -> str:
-    if len(text_without_nul(text).encode(errors="surrogatepass")) > _MAX_ARGUMENT_BYTES:
+    if len(reject_nul(text).encode(errors="surrogatepass")) > _MAX_ARGUMENT_BYTES:
         raise ValueError(
             f"is longer than {_MAX_ARGUMENT_BYTES} bytes, the most that Linux accepts: put it into a script"
         )
@@ -173,7 +173,7 @@ def _validate_argument(text: str) -> str:
 
 
 def _wrap_in_shell(text: str) -> tuple[str, ...]:
-    return (*SH, _validate_argument(text))
+    return (*SHELL_ARGV, _validate_argument(text))
 
 
 @functools.lru_cache(64)
@@ -210,55 +210,57 @@ def _decode_base64(text: str) -> bytes:
 
 _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "env": ("env", parse_environment),
-    "cwd": ("cwd", text_without_nul),
+    "cwd": ("cwd", reject_nul),
     "payload": ("payload", _decode_base64),
     "timeout": ("timeout", parse_duration),
     "mem_limit": ("memory", parse_bytes),
     "kill_grace": ("grace", parse_duration),
-    "clean_env": ("clean_env", boolean),
-    "run_dir": ("run_dir", boolean),
-    "output_file": ("output_file", boolean),
-    "append_run": ("append_run", boolean),
-    "jenkins_env": ("jenkins_env", boolean),
-    "kill_on_shutdown": ("kill_on_shutdown", boolean),
+    "clean_env": ("clean_env", parse_boolean),
+    "run_dir": ("run_dir", parse_boolean),
+    "output_file": ("output_file", parse_boolean),
+    "append_run": ("append_run", parse_boolean),
+    "jenkins_env": ("jenkins_env", parse_boolean),
+    "kill_on_shutdown": ("kill_on_shutdown", parse_boolean),
 }
 """The options that stand for one field of `ShellConfig` each: the field, and the function that reads it."""
 
-SHELL: Final = Description(
+SHELL_DESCRIPTION: Final = PluginDescription(
     "shell",
     "Runs a command on the node.",
     (
-        Option(
+        PluginOption(
             "command",
             description="Split into words as in a shell, and run directly. A list has the words themselves.",
             required=True,
         ),
-        Option(
+        PluginOption(
             "shell",
             OptionType.BOOLEAN,
             "Runs the command by /bin/sh -c. Only then do pipes, >, &&, ;, $HOME, * and several lines work.",
         ),
-        Option("env", OptionType.MAP, "Environment variables."),
-        Option("cwd", description="The working directory."),
-        Option("su", description="The user or user:group to run as. The agent must be allowed to change users."),
-        Option("payload", description="Standard input, in base64."),
-        Option(
+        PluginOption("env", OptionType.MAP, "Environment variables."),
+        PluginOption("cwd", description="The working directory."),
+        PluginOption("su", description="The user or user:group to run as. The agent must be allowed to change users."),
+        PluginOption("payload", description="Standard input, in base64."),
+        PluginOption(
             "timeout",
             OptionType.DURATION,
             "How long a run may take. Then its process group gets TERM, and KILL after kill_grace.",
         ),
-        Option("kill_grace", OptionType.DURATION, "The time between TERM and KILL.", default="10s"),
-        Option(
+        PluginOption("kill_grace", OptionType.DURATION, "The time between TERM and KILL.", default="10s"),
+        PluginOption(
             "mem_limit",
             OptionType.SIZE,
             "The most memory that all its processes may use together. A run that exceeds it is killed.",
         ),
-        Option("exit_codes", description="What exit codes mean: nagios makes the job a check.", choices=(NAGIOS,)),
-        Option("clean_env", OptionType.BOOLEAN, "Inherits nothing from the agent's environment."),
-        Option("run_dir", OptionType.BOOLEAN, "Gives each run a directory of its own."),
-        Option("output_file", OptionType.BOOLEAN, "That directory also has the run's output, as output.txt."),
-        Option("append_run", OptionType.BOOLEAN, "Appends the job's name and the run's id to the command."),
-        Option("jenkins_env", OptionType.BOOLEAN, "Sets the variables of a Jenkins build."),
-        Option("kill_on_shutdown", OptionType.BOOLEAN, "Ends the run when its node's agent is stopped."),
+        PluginOption(
+            "exit_codes", description="What exit codes mean: nagios makes the job a check.", choices=(NAGIOS,)
+        ),
+        PluginOption("clean_env", OptionType.BOOLEAN, "Inherits nothing from the agent's environment."),
+        PluginOption("run_dir", OptionType.BOOLEAN, "Gives each run a directory of its own."),
+        PluginOption("output_file", OptionType.BOOLEAN, "That directory also has the run's output, as output.txt."),
+        PluginOption("append_run", OptionType.BOOLEAN, "Appends the job's name and the run's id to the command."),
+        PluginOption("jenkins_env", OptionType.BOOLEAN, "Sets the variables of a Jenkins build."),
+        PluginOption("kill_on_shutdown", OptionType.BOOLEAN, "Ends the run when its node's agent is stopped."),
     ),
 )

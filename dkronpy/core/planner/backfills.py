@@ -10,23 +10,24 @@ from enum import StrEnum
 
 import msgspec
 
-from dkronpy.core.model.job import Edit, Job, JobState, JobStatus
-from dkronpy.core.model.records import MAX_FIRES, Backfill, BackfillPolicy, BackfillProgress
-from dkronpy.core.model.runs.execution import OF_FIRES, Execution, Origin, Reason, Trigger
-from dkronpy.core.planner.board import Board
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.records import MAX_BACKFILL_FIRES, Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.starting import find_blocker, start
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import apply_decision, find_blocker
 from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compiled, next_fire, readable_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at
 from dkronpy.core.values.units import TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
 
 
-class LeftOut(StrEnum):
+class BackfillOmission(StrEnum):
     """Why a backfill doesn't run a fire."""
 
     SUCCEEDED = "succeeded"
@@ -43,20 +44,20 @@ class LeftOut(StrEnum):
     """The job was a shadow, so another scheduler may have run it."""
 
 
-class TooManyFires(Exception):
+class TooManyFiresError(Exception):
     """A backfill has more fires than one record can hold."""
 
 
 @dataclass
-class Selection:
+class BackfillSelection:
     """The fires to run, oldest first, and the number left out for each reason."""
 
     fires: list[TimeNs] = field(default_factory=list)
-    left_out: dict[LeftOut, int] = field(default_factory=dict)
+    left_out: dict[BackfillOmission, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
-class Past:
+class JobPast:
     """What is known about a job's past. `edits` has all its revisions, oldest first, and `backfilled` the ranges
     (first, last) of earlier backfills. `is_decided` returns whether the leader has handled the fire at a time."""
 
@@ -64,23 +65,23 @@ class Past:
     executions: Iterable[Execution]
     backfilled: Sequence[tuple[TimeNs, TimeNs]]
     exclusions: Exclusions
-    decided: Callable[[TimeNs], bool]
+    is_decided: Callable[[TimeNs], bool]
 
 
-def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: Past) -> Selection:
+def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:
     """Return the fires in (start, end] that a backfill runs, by the job's current definition. The job may be disabled.
 
     Raises ScheduleError, or TooManyFires."""
     job = msgspec.structs.replace(job, disabled=False)
-    schedule = compiled(job)
+    schedule = compile_schedule(job)
     fire_index = _FireIndex(past)
-    selection = Selection()
+    selection = BackfillSelection()
     fire = next_fire(job, schedule, start)
     fire_count = 0
     while fire is not None and fire <= end:
         fire_count += 1
-        if fire_count > MAX_FIRES:
-            raise TooManyFires
+        if fire_count > MAX_BACKFILL_FIRES:
+            raise TooManyFiresError
         reason = fire_index.omission_reason(job, fire, policy)
         if reason is None:
             selection.fires.append(fire)
@@ -93,7 +94,7 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
 class _FireIndex:
     """A job's past, indexed by fire."""
 
-    def __init__(self, past: Past) -> None:
+    def __init__(self, past: JobPast) -> None:
         self._past = past
         self._runs: dict[TimeNs, list[Run]] = defaultdict(list)
         self._skipped: set[TimeNs] = set()
@@ -102,11 +103,11 @@ class _FireIndex:
         """Ranges (first, last) of fires that did not run and share a record."""
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
         for execution in past.executions:
-            if execution.trigger in OF_FIRES:
+            if execution.trigger in FIRE_TRIGGERS:
                 by_run[execution.fire, execution.group].append(execution)
         for (fire, _), executions in by_run.items():
             run = Run(executions)
-            if run.complete and not run.ran:
+            if run.is_complete and not run.may_have_run:
                 self._skipped.add(fire)
                 if executions[0].last > fire:
                     self._skipped_ranges.append((fire, executions[0].last))
@@ -115,28 +116,28 @@ class _FireIndex:
         self._edit_times = [edit.since for edit in past.edits]
         self._schedules: dict[int, Schedule | None] = {}
 
-    def omission_reason(self, job: Job, fire: TimeNs, policy: BackfillPolicy) -> LeftOut | None:
+    def omission_reason(self, job: Job, fire: TimeNs, policy: BackfillPolicy) -> BackfillOmission | None:
         """Return why this fire is left out, or None if it isn't."""
-        if not self._past.decided(fire):
-            return LeftOut.UNDECIDED
-        if self._past.exclusions.at(job, fire) is not None:
-            return LeftOut.EXCLUDED
+        if not self._past.is_decided(fire):
+            return BackfillOmission.UNDECIDED
+        if self._past.exclusions.find(job, fire) is not None:
+            return BackfillOmission.EXCLUDED
         runs = self._runs.get(fire, ())
-        if not all(run.complete for run in runs):
-            return LeftOut.IN_FLIGHT
+        if not all(run.is_complete for run in runs):
+            return BackfillOmission.IN_FLIGHT
         if policy is BackfillPolicy.ALL:
             return None
         if any(run.status() is JobStatus.SUCCESS for run in runs):
-            return LeftOut.SUCCEEDED
+            return BackfillOmission.SUCCEEDED
         if runs:
-            return None if policy is BackfillPolicy.FAILED else LeftOut.FAILED
+            return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED
         old_job = self._definition_at(fire)
         if old_job is not None and old_job.shadow:
-            return LeftOut.SHADOW
+            return BackfillOmission.SHADOW
         if fire in self._skipped or _is_in_ranges(fire, self._skipped_ranges):
             return None
         backfilled = _is_in_ranges(fire, self._past.backfilled)
-        return LeftOut.FORGOTTEN if backfilled or self._had_fire(old_job, fire) else None
+        return BackfillOmission.FORGOTTEN if backfilled or self._had_fire(old_job, fire) else None
 
     def _definition_at(self, fire: TimeNs) -> Job | None:
         index = bisect_left(self._edit_times, fire) - 1
@@ -163,58 +164,63 @@ def _is_in_ranges(fire: TimeNs, ranges: Iterable[tuple[TimeNs, TimeNs]]) -> bool
 # fire again.
 
 
-def progress_of(backfill: Backfill, state: JobState) -> BackfillProgress:
+def backfill_progress(backfill: Backfill, state: JobState) -> BackfillProgress:
     """Return a backfill's progress. The state may still have that of the previous one."""
     progress = state.backfill
     return BackfillProgress(backfill.since) if progress is None or progress.since != backfill.since else progress
 
 
-def start_backfills(board: Board, step: Step, now: TimeNs) -> None:
+def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the next fires of all backfills that can run now, and end those that are complete."""
-    for name, backfill in list(board.backfills.items()):
-        job = board.jobs.get(name)
-        if job is None or backfill.since < job.created or name in board.backlogs or not step.room(3):
+    for name, backfill in list(scheduler.backfills.items()):
+        job = scheduler.jobs.get(name)
+        if job is None or backfill.since < job.created or name in scheduler.backlogs or not step.has_room(3):
             continue
-        if name in board.hold.backfills:
+        if name in scheduler.hold.backfills:
             # Runs of this backfill are still in flight on another cluster. Waiting keeps the fires in order, and their
             # number within `parallel`.
             continue
-        state = board.state(name)
-        progress = old_progress = progress_of(backfill, state)
-        in_flight = _count_in_flight(board, name)
+        state = scheduler.state(name)
+        progress = old_progress = backfill_progress(backfill, state)
+        in_flight = _count_in_flight(scheduler, name)
         total = 0 if backfill.cancelled or job.shadow else len(backfill.fires)
-        while progress.started < total and in_flight < backfill.parallel and step.room(3) and _can_start(board, job):
+        while (
+            progress.started < total
+            and in_flight < backfill.parallel
+            and step.has_room(3)
+            and _can_start(scheduler, job)
+        ):
             fire = backfill.fires[progress.started]
             decision = Decision(
                 job,
                 fire,
                 Trigger.BACKFILL,
-                group=board.free_group(name, now),
+                group=scheduler.unused_run_id(name, now),
                 env=_schedule_env(job, fire),
-                origin=Origin(backfill.by, backfill.since),
+                origin=TriggerOrigin(backfill.by, backfill.since),
             )
-            start(board, step, decision, now)
+            apply_decision(scheduler, step, decision, now)
             progress = msgspec.structs.replace(progress, started=progress.started + 1)
             in_flight += 1
         if progress.started >= total and not in_flight:
             progress = msgspec.structs.replace(progress, ended=now)
-            del board.backfills[name]
+            del scheduler.backfills[name]
         if progress != old_progress:
-            step.set_state(board.states, name, msgspec.structs.replace(board.state(name), backfill=progress))
+            step.set_state(scheduler.states, name, msgspec.structs.replace(scheduler.state(name), backfill=progress))
 
 
-def of_backfill(execution: Execution) -> bool:
-    return execution.trigger is Trigger.BACKFILL and not execution.state.final
+def is_backfill_in_flight(execution: Execution) -> bool:
+    return execution.trigger is Trigger.BACKFILL and not execution.state.is_final
 
 
-def _count_in_flight(board: Board, name: str) -> int:
-    return sum(any(map(of_backfill, run.executions.values())) for run in board.runs.of_job(name))
+def _count_in_flight(scheduler: SchedulerState, name: str) -> int:
+    return sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
 
 
-def _can_start(board: Board, job: Job) -> bool:
-    if board.paused or find_blocker(board, job, new=True) is not None:
+def _can_start(scheduler: SchedulerState, job: Job) -> bool:
+    if scheduler.is_paused or find_blocker(scheduler, job, new=True) is not None:
         return False
-    _, missing = find_nodes(board, job)
+    _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET
 
 
@@ -223,6 +229,6 @@ def _schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
     if not any(entry.env for entry in job.schedules):
         return {}
     try:
-        return env_at(compiled(job), fire)
+        return env_at(compile_schedule(job), fire)
     except ScheduleError:
         return {}  # This release can't read the job's schedules.

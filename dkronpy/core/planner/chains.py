@@ -4,28 +4,31 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
-from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.core.model.job import Job, JobState
-from dkronpy.core.model.outage import SLOW, Problem, Urgency
+from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, OutageKind, Urgency
 
-JobOf = Callable[[str], Job | None]
+JobLookup = Callable[[str], Job | None]
 
 
-def followed(job: Job) -> Dependency | None:
+def active_dependency(job: Job) -> Dependency | None:
     """Return the job's dependency on its parents, or None if it has none or would not run anyway."""
     return None if job.disabled or job.shadow else job.dependency
 
 
-def stoppage(state: JobState | None, *, slow: bool = False) -> Problem | None:
+def blocking_problem(state: JobState | None, *, include_slow: bool = False) -> OutageKind | None:
     """Return the job's problem if it fails or doesn't run. Late and long runs still start the dependent jobs, so they
     only count with `include_slow`."""
     if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by:
         return None
-    blocking = (Problem.FAILED, Problem.MISSED, *(SLOW if slow else ()))
+    blocking = (OutageKind.FAILED, OutageKind.MISSED, *(SLOW_OUTAGE_KINDS if include_slow else ()))
     return next((problem for problem in (outage.newest, outage.problem) if problem in blocking), None)
 
 
-def broken_above(job: Job, job_of: JobOf, problem_of: Callable[[str], Problem | None]) -> frozenset[str]:
+def find_broken_ancestors(
+    job: Job, job_of: JobLookup, problem_of: Callable[[str], OutageKind | None]
+) -> frozenset[str]:
     """Return the broken ancestors that keep a job from running. A parent doesn't count if the job runs on its failure,
     or if another, working parent is enough."""
     cache: dict[str, frozenset[str]] = {}
@@ -34,24 +37,24 @@ def broken_above(job: Job, job_of: JobOf, problem_of: Callable[[str], Problem | 
         if job.name not in cache:
             # The provisional entry ends the recursion if the parents form a loop.
             cache[job.name] = frozenset()
-            if (dependency := followed(job)) is not None:
+            if (dependency := active_dependency(job)) is not None:
                 causes = [blockers_via(parent) for parent in dependency.parents]
-                if dependency.require is Require.ALL or all(causes):
+                if dependency.require is RequiredParents.ALL or all(causes):
                     cache[job.name] = frozenset[str]().union(*causes)
         return cache[job.name]
 
     def blockers_via(parent: Parent) -> frozenset[str]:
         definition = job_of(parent.job)
-        if definition is None or parent.on is Outcome.FAILURE:
+        if definition is None or parent.on is ParentOutcome.FAILURE:
             return frozenset()
         problem = problem_of(parent.job)
-        blocks = problem is not None and (problem is not Problem.FAILED or parent.on is Outcome.SUCCESS)
+        blocks = problem is not None and (problem is not OutageKind.FAILED or parent.on is ParentOutcome.SUCCESS)
         return blockers_of(definition) | ({parent.job} if blocks else set())
 
     return blockers_of(job)
 
 
-def is_urgent(job: Job, job_of: JobOf, dependents: Mapping[str, Collection[str]]) -> bool:
+def is_urgent(job: Job, job_of: JobLookup, dependents: Mapping[str, Collection[str]]) -> bool:
     """Return whether the job is urgent, or an urgent job can't run unless this job succeeds."""
     queue, seen = [job], {job.name}
     for current in queue:
@@ -65,7 +68,7 @@ def is_urgent(job: Job, job_of: JobOf, dependents: Mapping[str, Collection[str]]
 
 
 def _requires_success(job: Job, parent: str) -> bool:
-    dependency = followed(job)
-    if dependency is None or dependency.condition(parent) is not Outcome.SUCCESS:
+    dependency = active_dependency(job)
+    if dependency is None or dependency.required_outcome(parent) is not ParentOutcome.SUCCESS:
         return False
-    return dependency.require is Require.ALL or len(dependency.parents) == 1
+    return dependency.require is RequiredParents.ALL or len(dependency.parents) == 1

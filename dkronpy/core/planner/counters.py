@@ -6,54 +6,54 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from dkronpy.core.model.job import JobState, JobStatus
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import Figures, RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- How long a job's successful runs usually take.
 
-KNOWN: Final = 5
+DURATION_SAMPLE_SIZE: Final = 5
 """The number of successful runs from which a job's usual duration is computed."""
 
 
 def usual_duration(state: JobState) -> DurationNs | None:
     """Return the median duration of the job's newest successful runs, or None if there are too few."""
     durations = _recent_durations(state)
-    return sorted(durations)[KNOWN // 2] if len(durations) == KNOWN else None
+    return sorted(durations)[DURATION_SAMPLE_SIZE // 2] if len(durations) == DURATION_SAMPLE_SIZE else None
 
 
-def with_duration(state: JobState, duration: DurationNs) -> tuple[DurationNs, ...]:
-    return (*_recent_durations(state), duration)[-KNOWN:]
+def append_duration(state: JobState, duration: DurationNs) -> tuple[DurationNs, ...]:
+    return (*_recent_durations(state), duration)[-DURATION_SAMPLE_SIZE:]
 
 
 def _recent_durations(state: JobState) -> tuple[DurationNs, ...]:
     """Return the newest durations. Release 0.1 kept only the average of all runs, which stands in for them."""
     statistics = state.figures
-    if state.durations or min(state.success_count, statistics.observed) < KNOWN:
+    if state.durations or min(state.success_count, statistics.observed) < DURATION_SAMPLE_SIZE:
         return state.durations
-    return (statistics.run_time // statistics.observed,) * KNOWN
+    return (statistics.run_time // statistics.observed,) * DURATION_SAMPLE_SIZE
 
 
 # ---- A job's counters and statistics.
 
-Folded: TypeAlias = tuple[int, int]
+DigestPosition: TypeAlias = tuple[int, int]
 """How far the history's digests include a job's run durations, as (`RunStatistics.origin`, observation number)."""
 
 
-def counted(state: JobState, execution: Execution, digested: Folded) -> JobState:
+def count_execution(state: JobState, execution: Execution, digested: DigestPosition) -> JobState:
     """Return the job's state with one more execution counted, which has ended or was missed. The observations up to
     `digested` are dropped from the state, because the history holds them."""
     finished = execution.finished or 0
-    if not execution.state.ran:
+    if not execution.state.may_have_run:
         return msgspec.structs.replace(
             state,
             missed_count=state.missed_count + execution.count,
             last_missed=max(state.last_missed or 0, finished),
         )
     statistics = _add_to_statistics(state.figures, execution, digested)
-    summary = RunMark(
+    summary = ExecutionSummary(
         execution.id,
         execution.fire,
         execution.started,
@@ -71,7 +71,7 @@ def counted(state: JobState, execution: Execution, digested: Folded) -> JobState
             last_good=_later_of(state.last_good, summary),
             figures=statistics,
             longest=max(state.longest, finished - (started or finished)),
-            durations=state.durations if started is None else with_duration(state, max(finished - started, 0)),
+            durations=state.durations if started is None else append_duration(state, max(finished - started, 0)),
             outputs=state.outputs + 1 if execution.output_size else 0,
         )
     return msgspec.structs.replace(
@@ -83,7 +83,7 @@ def counted(state: JobState, execution: Execution, digested: Folded) -> JobState
     )
 
 
-def _add_to_statistics(statistics: Figures, execution: Execution, digested: Folded) -> Figures:
+def _add_to_statistics(statistics: RunStatistics, execution: Execution, digested: DigestPosition) -> RunStatistics:
     """Add an execution to the statistics, with its duration and latency if they are known."""
     state = execution.state
     statistics = msgspec.structs.replace(
@@ -98,14 +98,16 @@ def _add_to_statistics(statistics: Figures, execution: Execution, digested: Fold
         return statistics
     duration = max(execution.finished - execution.started, 0)
     latency = max(execution.started - execution.fire, 0)
-    return statistics.observing(duration, latency, folded=digested[1] if digested[0] == statistics.origin else 0)
+    return statistics.with_observation(
+        duration, latency, digested=digested[1] if digested[0] == statistics.origin else 0
+    )
 
 
-def _later_of(old: RunMark | None, new: RunMark) -> RunMark:
+def _later_of(old: ExecutionSummary | None, new: ExecutionSummary) -> ExecutionSummary:
     return new if old is None or new.finished >= old.finished else old
 
 
-def added(state: JobState, new: JobState, old: JobState) -> JobState:
+def add_counter_difference(state: JobState, new: JobState, old: JobState) -> JobState:
     """Return the job's state with the executions added that `new` counts and `old` does not."""
     successes = new.success_count - old.success_count
     durations = new.durations[-successes:] if successes > 0 else ()
@@ -114,9 +116,9 @@ def added(state: JobState, new: JobState, old: JobState) -> JobState:
         success_count=state.success_count + successes,
         error_count=state.error_count + new.error_count - old.error_count,
         missed_count=state.missed_count + new.missed_count - old.missed_count,
-        figures=state.figures.plus(new.figures, old.figures),
+        figures=state.figures.add_difference(new.figures, old.figures),
         longest=max(state.longest, new.longest),
-        durations=(*_recent_durations(state), *durations)[-KNOWN:],
+        durations=(*_recent_durations(state), *durations)[-DURATION_SAMPLE_SIZE:],
     )
     return msgspec.structs.replace(
         _with_later_times(state, new),
@@ -134,7 +136,7 @@ def _with_later_times(state: JobState, other: JobState) -> JobState:
     )
 
 
-def restored(state: JobState, backup: JobState) -> JobState:
+def restore_counters(state: JobState, backup: JobState) -> JobState:
     """Return the job's state with the counters of a backup. As in Dkron, the larger counts and the later times win."""
     return msgspec.structs.replace(
         _with_later_times(state, backup),
@@ -145,7 +147,7 @@ def restored(state: JobState, backup: JobState) -> JobState:
     )
 
 
-def uncounted(state: JobState, now: TimeNs) -> JobState:
+def reset_counters(state: JobState, now: TimeNs) -> JobState:
     return msgspec.structs.replace(
         state,
         success_count=0,
@@ -158,7 +160,7 @@ def uncounted(state: JobState, now: TimeNs) -> JobState:
         last_bad=None,
         status=JobStatus.UNTRIGGERED,
         status_group=0,
-        figures=Figures(origin=now),
+        figures=RunStatistics(origin=now),
         check=CheckStatus.NONE,
         longest=0,
         durations=(),

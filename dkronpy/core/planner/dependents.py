@@ -13,20 +13,20 @@ from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import ParentRun, Trigger
-from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
-def leave_store(board: Board, step: Step, run: Run) -> None:
+def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
     """Remove a run that is no longer needed. An ephemeral job that has succeeded is only deleted now, because the
     reports about its run need its definition."""
-    board.runs.remove_run(run.job, run.group)
+    scheduler.runs.remove_run(run.job, run.group)
     step.drop_run(run.job, run.group)
-    job = board.jobs.get(run.job)
+    job = scheduler.jobs.get(run.job)
     if job is not None and job.ephemeral and run.succeeded:
-        step.spent.append(job.name)
+        step.finished_ephemeral_jobs.append(job.name)
 
 
 # ---- Starts dependent jobs after their parents' runs.
@@ -35,74 +35,74 @@ def leave_store(board: Board, step: Step, run: Run) -> None:
 # in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
 # `JobState.met`.
 
-MAX_MET: Final = 20
+MAX_WAITING_RUNS_PER_PARENT: Final = 20
 """Only a parent's newest runs wait for the runs of the other parents."""
 
 
-def remember_dependents(board: Board, run: Run, *, success: bool) -> None:
+def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
     """Note in the run which dependent jobs have a condition that its result meets."""
-    if all(execution.recalled for execution in run.last_attempts()):
+    if all(execution.is_recalled for execution in run.last_attempts()):
         return  # The dependents were triggered before the store went back to older data, and would run twice.
-    names = sorted(board.dependents.get(run.job, ()))
-    run.dependents = tuple(name for name in names if _is_condition_met(board.current(name), run.job, success))
+    names = sorted(scheduler.dependents.get(run.job, ()))
+    run.dependents = tuple(name for name in names if _is_condition_met(scheduler.current(name), run.job, success))
     if run.dependents:
-        board.ended_runs.append((run.job, run.group))
+        scheduler.ended_runs.append((run.job, run.group))
 
 
 def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
     dependency = None if job is None else job.dependency
-    condition = None if dependency is None else dependency.condition(parent)
-    return condition is not None and condition.met(success=success)
+    condition = None if dependency is None else dependency.required_outcome(parent)
+    return condition is not None and condition.is_met(success=success)
 
 
-def start_dependents(board: Board, step: Step, now: TimeNs) -> None:
+def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     postponed: list[tuple[str, int]] = []
-    while board.ended_runs and step.room(3):
-        run = board.runs[board.ended_runs[0]]
-        if any(map(board.is_edited, run.dependents)):
-            postponed.append(board.ended_runs.popleft())
+    while scheduler.ended_runs and step.has_room(3):
+        run = scheduler.runs[scheduler.ended_runs[0]]
+        if any(map(scheduler.has_unadopted_edit, run.dependents)):
+            postponed.append(scheduler.ended_runs.popleft())
             continue
-        parent = ParentRun(run.job, run.group, run.ended)
-        while run.dependents and step.room(3):
+        parent = ParentRun(run.job, run.group, run.ended_at)
+        while run.dependents and step.has_room(3):
             name, run.dependents = run.dependents[0], run.dependents[1:]
-            trigger_dependent(board, step, name, parent, now)
+            trigger_dependent(scheduler, step, name, parent, now)
         step.put_run(run)
         if not run.dependents:
-            board.ended_runs.popleft()
+            scheduler.ended_runs.popleft()
             if run.may_leave_store:
-                leave_store(board, step, run)
-    board.ended_runs.extendleft(reversed(postponed))
+                remove_from_store(scheduler, step, run)
+    scheduler.ended_runs.extendleft(reversed(postponed))
 
 
-def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
+def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
     """Trigger a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
     store the run in the job's state until then."""
-    job = board.jobs.get(name)
+    job = scheduler.jobs.get(name)
     dependency = None if job is None else job.dependency
     if dependency is None or parent.job not in dependency.names:
         return  # The job was edited or deleted in the meantime.
     matched: Sequence[ParentRun] = (parent,)
-    if not dependency.alone:
-        state = board.state(name)
-        if board.hold.active:
+    if not dependency.needs_only_one_parent:
+        state = scheduler.state(name)
+        if scheduler.hold.active:
             # Another cluster is scheduling, and only that one knows the other parents' runs.
             met = (*state.met, parent)
             matched = ()
         else:
-            met, matched = join(dependency, state.met, parent)
-        step.set_state(board.states, name, msgspec.structs.replace(state, met=met))
+            met, matched = match_parent_runs(dependency, state.met, parent)
+        step.set_state(scheduler.states, name, msgspec.structs.replace(state, met=met))
     if matched:
-        group = board.free_group(name, now)
+        group = scheduler.unused_run_id(name, now)
         by = ", ".join(f"{run.job}/{run.group}" for run in matched)
         record = TriggerRecord(now, Trigger.PARENT, by, parents=tuple(matched))
         step.put_trigger(name, group, record)
-        board.add_trigger(name, group, record)
-        board.own_triggers.add((name, group))
+        scheduler.add_trigger(name, group, record)
+        scheduler.own_triggers.add((name, group))
 
 
-def join(
+def match_parent_runs(
     dependency: Dependency, met: Sequence[ParentRun], new: ParentRun
 ) -> tuple[tuple[ParentRun, ...], tuple[ParentRun, ...]]:
     """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and a
@@ -122,5 +122,5 @@ def join(
         for head in expired or heads:
             queues[head.job].pop(0)
         matched = () if expired else heads
-    waiting = [run for queue in queues.values() for run in queue[-MAX_MET:]]
+    waiting = [run for queue in queues.values() for run in queue[-MAX_WAITING_RUNS_PER_PARENT:]]
     return tuple(sorted(waiting, key=lambda run: (run.at, run.group))), matched

@@ -6,14 +6,14 @@ from __future__ import annotations
 import re
 from typing import Any, Final, cast
 
-from dkronpy.core.model.job import MAX_RETRIES, Hash
-from dkronpy.core.model.names import name_for, spelled
-from dkronpy.core.model.nodes.member import split_count
-from dkronpy.core.options.dkron_compat import Amendment, Notes, lenient_config, lenient_processor
+from dkronpy.core.model.job import MAX_RETRIES, HashMethod
+from dkronpy.core.model.names import replace_invalid_chars, to_job_name
+from dkronpy.core.model.nodes.member import split_tag_count
+from dkronpy.core.options.dkron_compat import Amendment, Notes, amend_executor_config, amend_processor
 from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.cron import FIELDS, Field
-from dkronpy.core.values.fields import MAX_ENTRIES, MAX_NAME, MAX_TEXT, MAX_VALUE
+from dkronpy.core.schedule.cron import CRON_FIELDS, CronField
+from dkronpy.core.values.fields import MAX_MAP_ENTRIES, MAX_NAME_CHARS, MAX_TEXT_CHARS, MAX_VALUE_CHARS
 from dkronpy.core.values.times import has_offset, parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 
@@ -25,24 +25,24 @@ _DKRON_FIELDS: Final = frozenset((
 """The fields of Dkron's jobs that users write."""
 
 
-def with_plain_keys(job: _Json) -> _Json:
+def lowercase_keys(job: _Json) -> _Json:
     """Return a job's JSON object with Dkron's keys in lower case. Dkron ignores their case, and the last key wins."""
     if "".join(job).islower():
         return job
     return {key.lower() if key.lower() in _DKRON_FIELDS else key: value for key, value in job.items()}
 
 
-def lenient(document: _Json, *, stored: bool = False) -> tuple[_Json, Notes]:
+def amend_dkron_job(document: _Json, *, stored: bool = False) -> tuple[_Json, Notes]:
     """Return the amended job, and notes on what was ignored or changed.
 
     `stored` says that the job comes from Dkron's store or a backup, so nobody can correct it first. Then it is also
     made to fit this server's limits, and a job that could never run in Dkron does not run here either."""
     job, notes = {**document}, Notes()
     if isinstance(config := job.get("executor_config"), dict):
-        job["executor_config"] = lenient_config(str(job.get("executor")), config, notes)
+        job["executor_config"] = amend_executor_config(str(job.get("executor")), config, notes)
     if isinstance(processors := job.get("processors"), dict):
         job["processors"] = {
-            name: lenient_processor(name, _get_object(processors, name), notes)
+            name: amend_processor(name, _get_object(processors, name), notes)
             if options is None or isinstance(options, dict)
             else options
             for name, options in cast("_Json", processors).items()
@@ -77,7 +77,7 @@ def _amend(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes)
 
 def _amend_tag(value: str, *, stored: bool) -> Amendment | None:
     try:
-        split_count(value)
+        split_tag_count(value)
     except ValueError:
         text, count, *more = value.split(":")
     else:
@@ -102,7 +102,7 @@ _CRON_ITEM_PATTERN: Final = re.compile(
 )
 
 
-def lenient_schedule(text: str, job: str) -> Amendment | None:
+def amend_schedule(text: str, job: str) -> Amendment | None:
     """Return the equivalent of a schedule that only Dkron can read; None if it is valid here or can't be amended."""
     if not _schedule_error(text, job):
         return None
@@ -112,9 +112,9 @@ def lenient_schedule(text: str, job: str) -> Amendment | None:
         return _NEVER_FIRES if _compare_to_time_range(text.removeprefix("@at ")) else None
     words = text.split()
     zone = words[:1] if text.startswith(("TZ=", "CRON_TZ=")) else []
-    if len(words) - len(zone) != len(FIELDS):
+    if len(words) - len(zone) != len(CRON_FIELDS):
         return None
-    plain = " ".join([*zone, *map(_normalize_cron_field, words[len(zone) :], FIELDS)])
+    plain = " ".join([*zone, *map(_normalize_cron_field, words[len(zone) :], CRON_FIELDS)])
     if error := _schedule_error(plain, job):
         return _NEVER_FIRES if error.startswith("the schedule never fires") else None
     return Amendment(plain, f"becomes {plain!r}, which fires when Dkron would")
@@ -128,7 +128,7 @@ def _schedule_error(text: str, job: str) -> str:
     return ""
 
 
-def _normalize_cron_field(text: str, field: Field) -> str:
+def _normalize_cron_field(text: str, field: CronField) -> str:
     """Return a cron field without empty items, signs, ranges from a star, and steps that lead past its end."""
     items: list[str] = []
     for item in filter(None, text.split(",")):
@@ -146,8 +146,8 @@ def _amend_times(job: _Json, notes: Notes, *, stored: bool) -> None:
         job["timezone"] = ""
         notes.append(("timezone", "is Go's name for the server's zone, so it is left empty, which means the same"))
     text, hashed = job.get("schedule"), str(job.get("hash_id") or job.get("name"))
-    as_dkron = job.get("hash") in (None, Hash.INDEPENDENT)  # dsari has the seconds last
-    if isinstance(text, str) and as_dkron and (schedule := lenient_schedule(text, hashed)):
+    as_dkron = job.get("hash") in (None, HashMethod.INDEPENDENT)  # dsari has the seconds last
+    if isinstance(text, str) and as_dkron and (schedule := amend_schedule(text, hashed)):
         job["schedule"] = schedule.text
         notes.append(("schedule", schedule.message))
     # A start in the far past or an expiry in the far future has no effect. The opposite keeps the job from running.
@@ -192,18 +192,22 @@ def _disable(job: _Json, field: str, why: str, notes: Notes) -> None:
 
 def _fit_to_limits(job: _Json, notes: Notes) -> None:
     for field in ("name", "parent_job"):
-        if isinstance(name := job.get(field), str) and len(name) > MAX_NAME and spelled(name) == name:
-            job[field] = name_for(name)
-            notes.append((field, f"has more than {MAX_NAME} characters, so it becomes {job[field]!r}"))
+        if (
+            isinstance(name := job.get(field), str)
+            and len(name) > MAX_NAME_CHARS
+            and replace_invalid_chars(name) == name
+        ):
+            job[field] = to_job_name(name)
+            notes.append((field, f"has more than {MAX_NAME_CHARS} characters, so it becomes {job[field]!r}"))
             if field == "name":
                 job |= {"displayname": job.get("displayname") or name, "hash_id": name}
     for field in ("displayname", "hash_id", "owner", "owner_email"):
-        if isinstance(text := job.get(field), str) and len(text) > MAX_TEXT:
-            job[field] = text[:MAX_TEXT]
-            notes.append((field, f"is cut after {MAX_TEXT} characters"))
-    for field, longest in (("metadata", MAX_VALUE), ("tags", MAX_TEXT)):
+        if isinstance(text := job.get(field), str) and len(text) > MAX_TEXT_CHARS:
+            job[field] = text[:MAX_TEXT_CHARS]
+            notes.append((field, f"is cut after {MAX_TEXT_CHARS} characters"))
+    for field, longest in (("metadata", MAX_VALUE_CHARS), ("tags", MAX_TEXT_CHARS)):
         for number, (key, value) in enumerate(_get_object(job, field).items()):
-            if number >= MAX_ENTRIES or not 0 < len(key) <= MAX_TEXT or len(str(value)) > longest:
+            if number >= MAX_MAP_ENTRIES or not 0 < len(key) <= MAX_TEXT_CHARS or len(str(value)) > longest:
                 effect = ""
                 if field == "tags":  # without the tag, the job would run on more nodes
                     job["disabled"], effect = True, ", and the job is disabled"

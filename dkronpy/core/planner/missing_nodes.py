@@ -11,17 +11,18 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import CatchupPolicy, Job, JobState, RetryTarget, last_of
+from dkronpy.core.model.job import CatchupPolicy, Job, RetryTarget
+from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger, parse_execution_id
-from dkronpy.core.model.runs.explanation import as_error
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.placement.targeting import ANYWHERE, Candidates
-from dkronpy.core.planner.run import MAX_EXECUTIONS, most_executions
-from dkronpy.core.planner.timing.fires import ON_TIME
+from dkronpy.core.model.runs.explanation import describe_obstacle
+from dkronpy.core.planner.placement.targeting import UNIVERSAL_EXECUTORS, CandidateNodes
+from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, max_executions_for
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import DurationNs, TimeNs
 
-MAX_AWAITING: Final = 1000
+MAX_FIRES_AWAITING_NODE: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
 _MAX_NODES_WITHOUT_SIZE_CHECK: Final = 50
 """A run on this many nodes always fits into one record of the store."""
@@ -35,15 +36,15 @@ class Blocker:
 
     reason: Reason
     detail: Obstacle | str | None = None
-    away: Sequence[str] = ()
+    absent_nodes: Sequence[str] = ()
 
-    def record(
+    def apply_to(
         self, run: Execution, state: State, *, not_before: TimeNs = 0, finished: TimeNs | None = None
     ) -> Execution:
         """Return a copy of the run's record with the given state and this reason."""
         obstacle, error = None, self.detail or ""
         if isinstance(error, Obstacle):
-            obstacle, error = error, as_error(error)
+            obstacle, error = error, describe_obstacle(error)
         return msgspec.structs.replace(
             run,
             state=state,
@@ -55,34 +56,34 @@ class Blocker:
         )
 
 
-def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
+def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size."""
     try:
-        matches = board.candidates.of(job)
+        matches = scheduler.candidates.for_job(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    nodes = matches.pick(board.rng, board.passed_over(job.name))
+    nodes = matches.pick(scheduler.rng, scheduler.deprioritized_nodes(job.name))
     if not nodes:
-        away = matches.away or last_node(board.state(job.name), board.candidates)
-        return [], Blocker(Reason.NO_TARGET, lacking(job, matches.refusing), away)
+        away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.candidates)
+        return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)
     if len(nodes) > _MAX_NODES_WITHOUT_SIZE_CHECK:
-        max_nodes = MAX_EXECUTIONS
+        max_nodes = MAX_EXECUTIONS_PER_RUN
         if run is not None:
             group = max(job.concurrency_groups, key=len, default="")
-            max_nodes = most_executions(msgspec.structs.replace(run, concurrency_group=group), nodes)
+            max_nodes = max_executions_for(msgspec.structs.replace(run, concurrency_group=group), nodes)
         if len(nodes) > max_nodes:
             detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
-            if max_nodes < MAX_EXECUTIONS:
+            if max_nodes < MAX_EXECUTIONS_PER_RUN:
                 detail += " with such long variables and names"
             return [], Blocker(Reason.TOO_MANY_TARGETS, detail)
     return nodes, None
 
 
-def lacking(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
+def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
     """Return the obstacle for a job that nodes refuse or whose executor they may lack. `refusing` has (node, reason)
     pairs. Return None if only the job's tags can be the cause."""
-    if job.executor in ANYWHERE and not refusing:
+    if job.executor in UNIVERSAL_EXECUTORS and not refusing:
         return None
     by_reason: dict[str, list[str]] = {}
     for node, reason in refusing:
@@ -92,29 +93,31 @@ def lacking(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
     return Obstacle(executor=job.executor, tagged=bool(job.tags), refusals=refusals)
 
 
-def last_node(state: JobState, candidates: Candidates) -> Sequence[str]:
+def unknown_last_node(state: JobState, candidates: CandidateNodes) -> Sequence[str]:
     """Return the node that ran the job last, as a sequence, if gossip doesn't know that node. It may still come back: a
     restarted server may not have met it yet, and gossip forgets a failed node after a day."""
-    last = last_of(state)
+    last = last_finished_execution(state)
     node = "" if last is None or last.external_id else parse_execution_id(last.id)[2]
     return (node,) if node and not candidates.knows(node) else ()
 
 
-def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now: TimeNs, *, since: TimeNs) -> TimeNs:
+def node_wait_deadline(
+    scheduler: SchedulerState, job: Job, missing: Blocker, trigger: Trigger, now: TimeNs, *, since: TimeNs
+) -> TimeNs:
     """Return until when a run that should have started at `since` waits for a node. If that is not after `now`,
     the run doesn't wait."""
-    if job.wait_for_target or not missing.away:
+    if job.wait_for_target or not missing.absent_nodes:
         return now + job.wait_for_target
-    return since + longest_wait(job, board.schedule(job), trigger)
+    return since + max_node_wait(job, scheduler.schedule(job), trigger)
 
 
-def longest_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> DurationNs:
+def max_node_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> DurationNs:
     """Return how long a run waits for a node that is expected back."""
     window = 0 if _forbids_late_start(job, trigger) else job.catchup.window
     return job.wait_for_target or _max_lateness(schedule, window)
 
 
-def order_expired(board: Board, job: Job, execution: Execution, now: TimeNs) -> bool:
+def is_dispatch_expired(scheduler: SchedulerState, job: Job, execution: Execution, now: TimeNs) -> bool:
     """Return whether it is too late to send a dispatch that its node never got. Only first attempts of fires expire,
     and not if the run has waited for other runs. The catch-up policy has already allowed the run, so it is ignored."""
     if execution.trigger is not Trigger.SCHEDULE or execution.attempt > 1:
@@ -122,53 +125,55 @@ def order_expired(board: Board, job: Job, execution: Execution, now: TimeNs) -> 
     if execution.waited_for not in ("", Reason.NO_TARGET):
         return False
     dispatched_at = execution.not_before or execution.decided
-    return now - dispatched_at > (job.wait_for_target or _max_lateness(board.schedule(job), job.catchup.window))
+    return now - dispatched_at > (job.wait_for_target or _max_lateness(scheduler.schedule(job), job.catchup.window))
 
 
-def awaits_its_node(board: Board, execution: Execution) -> bool:
+def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     """Return whether a dispatched fire should keep waiting for its absent node, as it would if it had been due just
     after the node disappeared. Giving up is final, even if the node later shows that the run never started."""
-    job = board.job_of(execution)
-    if job is None or execution.state is not State.DISPATCHED or execution.key in board.kills:
+    job = scheduler.job_of(execution)
+    if job is None or execution.state is not State.DISPATCHED or execution.key in scheduler.kills:
         return False
     if execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY):
         return False
     try:
-        matches = board.candidates.of(job)
+        matches = scheduler.candidates.for_job(job)
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     if execution.node in matches.in_session:  # The candidates have not been updated since the node left.
         return True
-    until = execution.fire + longest_wait(job, board.schedule(job), execution.trigger)
-    return board.now < until and not matches.in_session and (execution.node, "") in matches.absent
+    until = execution.fire + max_node_wait(job, scheduler.schedule(job), execution.trigger)
+    return scheduler.now < until and not matches.in_session and (execution.node, "") in matches.absent
 
 
 def _max_lateness(schedule: Schedule | None, window: DurationNs) -> DurationNs:
     """Return how late a run may be: `window`, unless the job's schedule has a limit of its own."""
     grace = None if schedule is None else schedule.grace
-    return max(window if grace is None else grace, ON_TIME)
+    return max(window if grace is None else grace, ON_TIME_TOLERANCE_NS)
 
 
-def await_node(run: Execution, missing: Blocker, until: TimeNs) -> Execution:
+def waiting_placeholder(run: Execution, missing: Blocker, until: TimeNs) -> Execution:
     """Return the placeholder of a run that waits for a node."""
-    if missing.away:
-        missing = Blocker(missing.reason, f"{listed(missing.away, 'is', 'are')} away")
-    return missing.record(run, State.QUEUED, not_before=until)
+    if missing.absent_nodes:
+        missing = Blocker(missing.reason, f"{join_names_with_verb(missing.absent_nodes, 'is', 'are')} away")
+    return missing.apply_to(run, State.QUEUED, not_before=until)
 
 
-def give_up(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> Execution:
+def give_up_waiting(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> Execution:
     """Return the record of a run that got no node in time."""
-    if not missing.away:
-        return missing.record(run, State.SKIPPED, finished=now)
+    if not missing.absent_nodes:
+        return missing.apply_to(run, State.SKIPPED, finished=now)
     reason = Reason.NOT_WANTED if _forbids_late_start(job, run.trigger) else missing.reason
-    return Blocker(reason, f"{listed(missing.away, 'was', 'were')} away").record(run, State.MISSED, finished=now)
+    return Blocker(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away").apply_to(
+        run, State.MISSED, finished=now
+    )
 
 
 def _forbids_late_start(job: Job, trigger: Trigger) -> bool:
     return trigger is Trigger.SCHEDULE and job.catchup.policy is CatchupPolicy.NONE and not job.wait_for_target
 
 
-def listed(names: Sequence[str], singular: str, plural: str) -> str:
+def join_names_with_verb(names: Sequence[str], singular: str, plural: str) -> str:
     """Return the names followed by the verb, in its singular or plural form: `a is`, `a and b are`,
     `a, b, c, d, e and 7 more are`."""
     return f"{_join_names(names)} {singular if len(names) == 1 else plural}"

@@ -9,169 +9,186 @@ import heapq
 from collections.abc import Sequence
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.runs.execution import BY_HAND, Execution, Obstacle, Reason, State, Trigger
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.external_runs import no_report
-from dkronpy.core.planner.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
-from dkronpy.core.planner.results import count_missed, replace
-from dkronpy.core.planner.starting import find_blocker, launch
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.planner.external_runs import mark_unreported
+from dkronpy.core.planner.missing_nodes import (
+    MAX_FIRES_AWAITING_NODE,
+    Blocker,
+    find_nodes,
+    give_up_waiting,
+    node_wait_deadline,
+    waiting_placeholder,
+)
+from dkronpy.core.planner.results import count_missed, replace_execution
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import find_blocker, launch_run
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.fires import ON_TIME
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
 
-ENDS_OTHERS = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: True}
+FORCE_KILL_BY_POLICY = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: True}
 """The policies by which a new run kills the runs in flight. True means without a grace period."""
-NEWEST_ONLY = {*ENDS_OTHERS, Concurrency.QUEUE_NEWEST}
+NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
 
 
-def start_queued(board: Board, step: Step, now: TimeNs) -> None:
+def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Start the queued runs that can start, in priority order, while the step has room."""
-    queue = board.queue
-    _end_expired(board, step, now)
-    if not queue.by_job or not queue.changed or board.paused:
+    queue = scheduler.queue
+    _end_expired(scheduler, step, now)
+    if not queue.by_job or not queue.changed or scheduler.is_paused:
         return
     heap: list[tuple[tuple[int, int, int, str], Job]] = []
-    for name in queue.candidates(board.jobs):
-        job = _drop_obsolete(board, step, name, now)
-        if job is not None and name not in board.backlogs:
+    for name in queue.candidates(scheduler.jobs):
+        job = _drop_obsolete(scheduler, step, name, now)
+        if job is not None and name not in scheduler.backlogs:
             heap.append((queue.rank(job, now), job))
     heapq.heapify(heap)
     while heap:
-        if not step.room(2):
+        if not step.has_room(2):
             return
         _, job = heapq.heappop(heap)
-        if _start_oldest(board, step, job, now) and job.name in queue.by_job:
+        if _start_oldest(scheduler, step, job, now) and job.name in queue.by_job:
             heapq.heappush(heap, (queue.rank(job, now), job))
     # If the step is full, some runs may not have been tried, so the next plan must look again.
-    queue.changed = not step.room(2)
+    queue.changed = not step.has_room(2)
 
 
-def _drop_obsolete(board: Board, step: Step, name: str, now: TimeNs) -> Job | None:
+def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> Job | None:
     """Drop the job's queued runs that a newer one replaces, or all if it was deleted. Return the job if runs remain."""
-    queue = board.queue
-    while (groups := queue.by_job.get(name)) and step.room(2):
-        placeholder = board.runs.placeholder(name, groups[0])
-        job = board.job_of(placeholder)
+    queue = scheduler.queue
+    while (groups := queue.by_job.get(name)) and step.has_room(2):
+        placeholder = scheduler.runs.placeholder(name, groups[0])
+        job = scheduler.job_of(placeholder)
         if job is None:
-            drop(board, step, placeholder, Blocker(Reason.DELETED), now)
-        elif job.external != (placeholder.reason == Reason.NO_REPORT):
-            drop(board, step, placeholder, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
-        elif job.external:
-            queue.has_no_node(job)  # The job waits for its host's reports, not for a node.
+            skip_queued_run(scheduler, step, placeholder, Blocker(Reason.DELETED), now)
+        elif job.is_external != (placeholder.reason == Reason.NO_REPORT):
+            skip_queued_run(
+                scheduler, step, placeholder, Blocker(Reason.CANCELLED, "the job's executor has changed"), now
+            )
+        elif job.is_external:
+            queue.mark_without_node(job)  # The job waits for its host's reports, not for a node.
             return None
-        elif job.concurrency in NEWEST_ONLY and len(groups) > 1:
-            *older, newest = sorted(groups, key=lambda group: board.runs.placeholder(name, group).decided)
-            placeholder = board.runs.placeholder(name, older[0])
-            drop(board, step, placeholder, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest)), now)
-        elif (result := _expire_surplus_fire(board, job, groups, now)) is not None:
-            _finish_queued_run(board, step, result)
+        elif job.concurrency in NEWEST_ONLY_POLICIES and len(groups) > 1:
+            *older, newest = sorted(groups, key=lambda group: scheduler.runs.placeholder(name, group).decided)
+            placeholder = scheduler.runs.placeholder(name, older[0])
+            skip_queued_run(scheduler, step, placeholder, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest)), now)
+        elif (result := _expire_surplus_fire(scheduler, job, groups, now)) is not None:
+            _finish_queued_run(scheduler, step, result)
         else:
             return job
     return None
 
 
-def _expire_surplus_fire(board: Board, job: Job, groups: Sequence[int], now: TimeNs) -> Execution | None:
+def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[int], now: TimeNs) -> Execution | None:
     """Return the final record of the oldest fire that waits for a node, if it may not wait any longer, either because
     the job only catches up its newest fire or because too many wait."""
     latest_only = job.catchup.policy is CatchupPolicy.LATEST
-    if len(groups) <= (1 if latest_only else MAX_AWAITING):
+    if len(groups) <= (1 if latest_only else MAX_FIRES_AWAITING_NODE):
         return None
-    waiting = [board.runs.placeholder(job.name, group) for group in groups]
+    waiting = [scheduler.runs.placeholder(job.name, group) for group in groups]
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest_only and len(fires) > 1:
-        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).record(fires[0], State.MISSED, finished=now)
-    _, missing = find_nodes(board, job)
-    if missing is None or missing.reason is not Reason.NO_TARGET or len(fires) <= MAX_AWAITING:
+        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).apply_to(fires[0], State.MISSED, finished=now)
+    _, missing = find_nodes(scheduler, job)
+    if missing is None or missing.reason is not Reason.NO_TARGET or len(fires) <= MAX_FIRES_AWAITING_NODE:
         return None
-    return give_up(fires[0], job, missing, now)
+    return give_up_waiting(fires[0], job, missing, now)
 
 
-def _start_oldest(board: Board, step: Step, job: Job, now: TimeNs) -> bool:
+def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) -> bool:
     """Start the job's oldest queued run if possible. Return whether it has left the queue."""
-    placeholder = board.runs.placeholder(job.name, board.queue.by_job[job.name][0])
-    if find_blocker(board, job, new=False) is not None:
-        if job.concurrency in ENDS_OTHERS:
-            _kill_in_flight(board, job.name, force=ENDS_OTHERS[job.concurrency])
+    placeholder = scheduler.runs.placeholder(job.name, scheduler.queue.by_job[job.name][0])
+    if find_blocker(scheduler, job, new=False) is not None:
+        if job.concurrency in FORCE_KILL_BY_POLICY:
+            _kill_in_flight(scheduler, job.name, force=FORCE_KILL_BY_POLICY[job.concurrency])
         return False
-    nodes, missing = find_nodes(board, job, placeholder)
+    nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
-        board.runs.dequeue(placeholder)
-        board.queue.note_turn(job.name)
-        launch(board, step, job, placeholder, nodes)
+        scheduler.runs.dequeue(placeholder)
+        scheduler.queue.note_turn(job.name)
+        launch_run(scheduler, step, job, placeholder, nodes)
         return True
     if missing.reason is not Reason.NO_TARGET:
-        drop(board, step, placeholder, missing, now)
+        skip_queued_run(scheduler, step, placeholder, missing, now)
         return True
     if not placeholder.not_before:  # Until now, the run has waited for something other than a node.
-        until = waits_until(board, job, missing, placeholder.trigger, now, since=now)
+        until = node_wait_deadline(scheduler, job, missing, placeholder.trigger, now, since=now)
         if until <= now:
-            _finish_queued_run(board, step, give_up(placeholder, job, missing, now))
+            _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
             return True
-        replace(board, step, await_node(placeholder, missing, until))
-        board.queue.set_deadline(job.name, placeholder.group, until)
-    board.queue.has_no_node(job)
+        replace_execution(scheduler, step, waiting_placeholder(placeholder, missing, until))
+        scheduler.queue.set_deadline(job.name, placeholder.group, until)
+    scheduler.queue.mark_without_node(job)
     return False
 
 
-def _kill_in_flight(board: Board, job: str, *, force: bool) -> None:
-    for execution in board.runs.executions_in_flight(job):
-        if not execution.state.final:
-            board.kill(execution.key, "")
+def _kill_in_flight(scheduler: SchedulerState, job: str, *, force: bool) -> None:
+    for execution in scheduler.runs.executions_in_flight(job):
+        if not execution.state.is_final:
+            scheduler.request_kill(execution.key, "")
             if force:
-                board.forced.add(execution.key)
+                scheduler.forced_kills.add(execution.key)
 
 
-def _end_expired(board: Board, step: Step, now: TimeNs) -> None:
+def _end_expired(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """End the runs whose deadline for finding a node, or for a report, has passed."""
-    deadlines = board.queue.deadlines
-    while deadlines and step.room(2):
+    deadlines = scheduler.queue.deadlines
+    while deadlines and step.has_room(2):
         deadline, name, group = deadlines[0]
-        run = board.runs.get((name, group))
+        run = scheduler.runs.get((name, group))
         placeholder = None if run is None else run.placeholder
         # The heap keeps the entries of runs that have started or have a new deadline. They are just dropped.
         if placeholder is not None and placeholder.not_before == deadline:
             if deadline > now:
                 return
-            _expire(board, step, placeholder, now)
+            _expire(scheduler, step, placeholder, now)
         heapq.heappop(deadlines)
 
 
-def _expire(board: Board, step: Step, placeholder: Execution, now: TimeNs) -> None:
-    job = board.job_of(placeholder)
+def _expire(scheduler: SchedulerState, step: Step, placeholder: Execution, now: TimeNs) -> None:
+    job = scheduler.job_of(placeholder)
     if job is None:
-        drop(board, step, placeholder, Blocker(Reason.DELETED), now)
+        skip_queued_run(scheduler, step, placeholder, Blocker(Reason.DELETED), now)
         return
     if placeholder.reason == Reason.NO_REPORT:
-        _finish_queued_run(board, step, no_report(placeholder, now))
+        _finish_queued_run(scheduler, step, mark_unreported(placeholder, now))
         return
-    _, missing = find_nodes(board, job)
+    _, missing = find_nodes(scheduler, job)
     if missing is not None and missing.reason is Reason.NO_TARGET:
-        _finish_queued_run(board, step, give_up(placeholder, job, missing, now))
-    elif _expired_without_leader(board, job, placeholder.not_before, now):
-        _finish_queued_run(board, step, Blocker(Reason.OUTSIDE_WINDOW).record(placeholder, State.MISSED, finished=now))
+        _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
+    elif _expired_without_leader(scheduler, job, placeholder.not_before, now):
+        _finish_queued_run(
+            scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(placeholder, State.MISSED, finished=now)
+        )
     else:  # A node has appeared, so the run only waits for other runs to end.
-        replace(board, step, Blocker(Reason.OVERLAP).record(placeholder, State.QUEUED))
-        board.queue.changed = True
+        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(placeholder, State.QUEUED))
+        scheduler.queue.changed = True
 
 
-def _expired_without_leader(board: Board, job: Job, deadline: TimeNs, now: TimeNs) -> bool:
+def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeNs, now: TimeNs) -> bool:
     """Return whether a run's deadline passed while there was no leader, and nothing else has kept the run waiting."""
-    paused = board.pause is not None and board.pause.covers(deadline)
-    return now - deadline > ON_TIME and not paused and find_blocker(board, job, new=False) is None
+    paused = scheduler.pause is not None and scheduler.pause.covers(deadline)
+    return now - deadline > ON_TIME_TOLERANCE_NS and not paused and find_blocker(scheduler, job, new=False) is None
 
 
-def drop(board: Board, step: Step, placeholder: Execution, blocker: Blocker, now: TimeNs) -> None:
-    _finish_queued_run(board, step, blocker.record(placeholder, State.SKIPPED, finished=now))
+def skip_queued_run(
+    scheduler: SchedulerState, step: Step, placeholder: Execution, blocker: Blocker, now: TimeNs
+) -> None:
+    _finish_queued_run(scheduler, step, blocker.apply_to(placeholder, State.SKIPPED, finished=now))
 
 
-def _finish_queued_run(board: Board, step: Step, result: Execution) -> None:
+def _finish_queued_run(scheduler: SchedulerState, step: Step, result: Execution) -> None:
     """Replace the placeholder of a queued run by its final record."""
-    board.queue.remove(result.job, result.group)
-    replace(board, step, result)
+    scheduler.queue.remove(result.job, result.group)
+    replace_execution(scheduler, step, result)
     step.decided.append(result)
     step.results.append((result, None))
-    if result.left_out:
-        count_missed(board, step, result)
-    elif result.reason == Reason.SUPERSEDED and result.trigger not in BY_HAND and (job := board.job_of(result)):
-        step.set_state(board.states, job.name, board.observer.superseded(board.state(job.name), job, result))
+    if result.counts_as_missed:
+        count_missed(scheduler, step, result)
+    elif (
+        result.reason == Reason.SUPERSEDED and result.trigger not in USER_TRIGGERS and (job := scheduler.job_of(result))
+    ):
+        step.set_state(
+            scheduler.states, job.name, scheduler.observer.on_superseded(scheduler.state(job.name), job, result)
+        )

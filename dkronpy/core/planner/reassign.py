@@ -7,31 +7,31 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job import Job, RetryTarget
-from dkronpy.core.model.nodes.member import split_count
+from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.runs.execution import Declined, Execution
-from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 
-MAX_REASON: Final = 300
-MAX_DECLINED: Final = 10_000
+MAX_REASON_CHARS: Final = 300
+MAX_DECLINED_BYTES: Final = 10_000
 """How many bytes of a run's record may be about nodes that have declined it. That is enough for about 80 nodes."""
 
 
-def pass_on(board: Board, step: Step, execution: Execution, reason: str) -> bool:
+def reassign(scheduler: SchedulerState, step: Step, execution: Execution, reason: str) -> bool:
     """Move a dispatched execution to another node, as the same attempt, and return whether that was possible. The
     caller must be sure that the execution has not started on the old node, and never will."""
-    job, run = board.job_of(execution), board.runs[execution.job, execution.group]
-    if job is None or execution.key in board.kills or not _may_change_node(job, execution):
+    job, run = scheduler.job_of(execution), scheduler.runs[execution.job, execution.group]
+    if job is None or execution.key in scheduler.kills or not _may_change_node(job, execution):
         return False
-    declined = Declined(execution.node, reason[:MAX_REASON])
+    declined = Declined(execution.node, reason[:MAX_REASON_CHARS])
     all_declined = [declined, *(each for other in run.executions.values() for each in other.declined)]
-    if len(msgspec.json.encode(all_declined)) > MAX_DECLINED or not (nodes := _other_nodes(board, job, run)):
+    if len(msgspec.json.encode(all_declined)) > MAX_DECLINED_BYTES or not (nodes := _other_nodes(scheduler, job, run)):
         return False
     successor = msgspec.structs.replace(
         execution,
-        node=board.rng.choice(nodes),
-        epoch=board.epoch,
+        node=scheduler.rng.choice(nodes),
+        epoch=scheduler.epoch,
         spool="",
         retry_of=(execution.retry_of or execution.node) if execution.attempt > 1 else "",
         declined=(*execution.declined, declined),
@@ -39,7 +39,7 @@ def pass_on(board: Board, step: Step, execution: Execution, reason: str) -> bool
     run.remove(execution.key)
     run.put(successor)
     step.put_run(run)
-    board.inbox.resend[successor.key] = None
+    scheduler.inbox.resend[successor.key] = None
     return True
 
 
@@ -49,14 +49,14 @@ def _may_change_node(job: Job, execution: Execution) -> bool:
         return False
     try:
         # The list makes sure that every tag is validated, even after the first one with a count.
-        return any(count is not None for _, count in [*map(split_count, job.tags.values())])
+        return any(count is not None for _, count in [*map(split_tag_count, job.tags.values())])
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
 
 
-def _other_nodes(board: Board, job: Job, run: Run) -> list[str]:
+def _other_nodes(scheduler: SchedulerState, job: Job, run: Run) -> list[str]:
     """Return the preferred connected nodes that match the job and have not had this run from any scheduler."""
     used_nodes = run.nodes.union(() if job.handover is None else job.handover.elsewhere)
-    nodes = [node for node in board.candidates.of(job).in_session if node not in used_nodes]
-    deprioritized = board.passed_over(job.name)
+    nodes = [node for node in scheduler.candidates.for_job(job).in_session if node not in used_nodes]
+    deprioritized = scheduler.deprioritized_nodes(job.name)
     return [node for node in nodes if node not in deprioritized] or nodes

@@ -10,226 +10,237 @@ from collections.abc import Collection, Container, Iterable, Sequence
 
 import msgspec
 
-from dkronpy.core.model.job import Job, JobState, JobStatus, RetryTarget
+from dkronpy.core.model.job import Job, RetryTarget
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import Ended, Inventory, Key
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.model.runs.explanation import REPLACED
+from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import CheckStatus, check_status, is_check
-from dkronpy.core.planner.board import STARTED_DELAY, Board
-from dkronpy.core.planner.counters import counted
-from dkronpy.core.planner.dependents import leave_store, remember_dependents
-from dkronpy.core.planner.missing_nodes import Blocker, lacking
-from dkronpy.core.planner.placement.targeting import able, matching
-from dkronpy.core.planner.reassign import pass_on
+from dkronpy.core.planner.counters import count_execution
+from dkronpy.core.planner.dependents import remember_dependents, remove_from_store
+from dkronpy.core.planner.hooks import RunEnding
+from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
+from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
+from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.seams import Ending
+from dkronpy.core.planner.scheduler_state import START_REPORT_DELAY_NS, SchedulerState
 from dkronpy.core.planner.step import Step
-from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.values.units import TimeNs
 
-MAX_ERROR = 500
-MAX_RETURNED = 32_000
+MAX_ERROR_CHARS = 500
+MAX_RETURN_DATA_CHARS = 32_000
 """The limit for the data that all executions of one run return together."""
-OUT_OF_CONTACT = "its node was out of contact for too long: whether the execution ended is unknown"
+OUT_OF_CONTACT_ERROR = "its node was out of contact for too long: whether the execution ended is unknown"
 """Why the leader gives up an execution. Later leaders recognize such records by this text."""
-AHEAD = 500
+MAX_POSTPONED_RESULTS = 500
 """A step that one large run has filled still takes more results of that run. This limits the search for them."""
 _RETRIED_STATES = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
 
 
-def apply_results(board: Board, step: Step, now: TimeNs) -> None:
+def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Apply the results and starts in the inbox, while the step has room."""
-    inbox = board.inbox
-    postponed: list[Ended] = []
-    while inbox.ended and step.changes + 4 <= step.max_changes and len(postponed) < AHEAD:
+    inbox = scheduler.inbox
+    postponed: list[ExecutionEnded] = []
+    while inbox.ended and step.changes + 4 <= step.max_changes and len(postponed) < MAX_POSTPONED_RESULTS:
         report = inbox.ended.popleft()
-        if step.room(4, board.runs.of_execution(report.key)):
-            _apply_result(board, step, report, now)
+        if step.has_room(4, scheduler.runs.of_execution(report.key)):
+            _apply_result(scheduler, step, report, now)
         else:
             postponed.append(report)
     inbox.ended.extendleft(reversed(postponed))
-    while inbox.lost and step.room(4, board.runs.of_execution(inbox.lost[0][0])):
+    while inbox.lost and step.has_room(4, scheduler.runs.of_execution(inbox.lost[0][0])):
         key, error = inbox.lost.popleft()
-        execution = board.runs.execution(key)
-        if execution is not None and not execution.state.final:
-            end_execution(board, step, lost(execution, now, error, check=_is_check(board, execution)), now)
-    due = [key for key, report in inbox.started.items() if report.at + STARTED_DELAY <= now]
+        execution = scheduler.runs.execution(key)
+        if execution is not None and not execution.state.is_final:
+            end_execution(
+                scheduler, step, mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution)), now
+            )
+    due = [key for key, report in inbox.started.items() if report.at + START_REPORT_DELAY_NS <= now]
     for key in due:
-        if not step.room(1, board.runs.of_execution(key)):
+        if not step.has_room(1, scheduler.runs.of_execution(key)):
             continue
         report = inbox.started.pop(key)
-        execution = board.runs.execution(key)
+        execution = scheduler.runs.execution(key)
         if execution is not None and execution.state is State.DISPATCHED:
-            board.start_failures.forgive(execution.node)
-            replace(board, step, msgspec.structs.replace(execution, state=State.RUNNING, started=report.at))
+            scheduler.start_failures.clear_node(execution.node)
+            replace_execution(
+                scheduler, step, msgspec.structs.replace(execution, state=State.RUNNING, started=report.at)
+            )
 
 
-def _apply_result(board: Board, step: Step, report: Ended, now: TimeNs) -> None:
-    if report.finished > now + TOLERANCE:  # With an end in the future, later executions would not count as newer.
+def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
+    if (
+        report.finished > now + MAX_CLOCK_SKEW_NS
+    ):  # With an end in the future, later executions would not count as newer.
         report = msgspec.structs.replace(report, finished=now)
-    board.inbox.started.pop(report.key, None)
-    execution = board.runs.execution(report.key)
+    scheduler.inbox.started.pop(report.key, None)
+    execution = scheduler.runs.execution(report.key)
     if execution is not None and execution.state is State.DISPATCHED:
         if report.started is not None:
-            board.start_failures.forgive(execution.node)
-        elif report.declined:
-            board.start_failures.failed(report, now)
-            if pass_on(board, step, execution, report.error):
+            scheduler.start_failures.clear_node(execution.node)
+        elif report.was_declined:
+            scheduler.start_failures.note_declined(report, now)
+            if reassign(scheduler, step, execution, report.error):
                 execution = None
     if execution is None:
         step.late_reports.append(report)
-    elif execution.state.final and execution != execution.outline and execution.state is not State.LOST:
+    elif execution.state.is_final and execution != execution.without_details and execution.state is not State.LOST:
         step.results.append((execution, report))  # The node has repeated its report.
     else:
-        returned = board.runs[execution.job, execution.group].returned if report.data else 0
-        result = finished(execution, report, returned=returned, check=_is_check(board, execution))
-        if execution.state.final:  # The execution was lost, or was stored without its details.
+        returned = scheduler.runs[execution.job, execution.group].returned_chars if report.data else 0
+        result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
+        if execution.state.is_final:  # The execution was lost, or was stored without its details.
             step.results.append((result, report))
-            replace(board, step, result)
+            replace_execution(scheduler, step, result)
         else:
-            end_execution(board, step, result, now, report)
+            end_execution(scheduler, step, result, now, report)
 
 
-def _is_check(board: Board, execution: Execution) -> bool:
-    job = board.job_of(execution)
+def _is_check(scheduler: SchedulerState, execution: Execution) -> bool:
+    job = scheduler.job_of(execution)
     return job is not None and is_check(job.executor_config)
 
 
-def end_execution(board: Board, step: Step, result: Execution, now: TimeNs, report: Ended | None = None) -> None:
+def end_execution(
+    scheduler: SchedulerState, step: Step, result: Execution, now: TimeNs, report: ExecutionEnded | None = None
+) -> None:
     """Record a result and what follows from it: counters, and a retry or the end of the run."""
-    killed_by = board.kills.pop(result.key, None)
+    killed_by = scheduler.kills.pop(result.key, None)
     if killed_by is not None:
         result = _attribute_kill(result, killed_by)
-        board.forced.discard(result.key)
-        step.done.add(("kills", result.key))
-    run = board.runs[result.job, result.group]
-    job = board.job_of(result)
+        scheduler.forced_kills.discard(result.key)
+        step.handled_requests.add(("kills", result.key))
+    run = scheduler.runs[result.job, result.group]
+    job = scheduler.job_of(result)
     refused = report is not None and report.refused
-    next_attempt, no_retry_reason = _next_attempt(board, run, job, result, now, refused=refused)
+    next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
     if no_retry_reason:
         result = msgspec.structs.replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
     step.results.append((result, report))
     run.put(result)
-    before = board.state(result.job)
+    before = scheduler.state(result.job)
     if job is not None and result.state is not State.SKIPPED:
-        state = counted(before, result, board.folded_of(job.name))
+        state = count_execution(before, result, scheduler.digest_position(job.name))
         if result.success:
-            state = board.observer.succeeded(state, job, result)
-        step.set_state(board.states, job.name, state)
+            state = scheduler.observer.on_succeeded(state, job, result)
+        step.set_state(scheduler.states, job.name, state)
         if next_attempt is not None:
             run.put(next_attempt)
-            heapq.heappush(board.runs.retries, (next_attempt.not_before, next_attempt.key))
-    if run.complete:
-        _end_run(board, step, run, job, Ending(result, before, killed_by, "" if report is None else report.cause))
+            heapq.heappush(scheduler.runs.retries, (next_attempt.not_before, next_attempt.key))
+    if run.is_complete:
+        _end_run(
+            scheduler, step, run, job, RunEnding(result, before, killed_by, "" if report is None else report.cause)
+        )
     step.put_run(run)
 
 
 def _next_attempt(
-    board: Board, run: Run, job: Job | None, failed: Execution, now: TimeNs, *, refused: bool
+    scheduler: SchedulerState, run: Run, job: Job | None, failed: Execution, now: TimeNs, *, refused: bool
 ) -> tuple[Execution | None, str]:
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
     if job is None or failed.success or failed.reason == Reason.OUTSIDE_WINDOW:
         return None, ""
-    ready = board.spools.keys() - board.passed_over(job.name)
+    ready = scheduler.spools.keys() - scheduler.deprioritized_nodes(job.name)
 
-    def attempt(taken: Container[Key]) -> Execution | None:
-        return retry(job, failed, board.targets, ready, now, board.epoch, refused=refused, taken=taken)
+    def attempt(taken: Container[ExecutionKey]) -> Execution | None:
+        return plan_retry(job, failed, scheduler.targets, ready, now, scheduler.epoch, refused=refused, used_keys=taken)
 
     if (next_attempt := attempt(run.used_keys)) is None:
         if attempt(()) is None:
             return None, ""
         return None, "no attempt follows, because each node that is left already retries for another one"
-    if run.full:
-        run.forget_replaced()
-    if run.full:
+    if run.is_full:
+        run.drop_retried_executions()
+    if run.is_full:
         return None, f"no attempt follows, because this run can have at most {len(run.executions)} executions"
     return next_attempt, ""
 
 
-def _end_run(board: Board, step: Step, run: Run, job: Job | None, last: Ending | None) -> None:
+def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, last: RunEnding | None) -> None:
     """End a run whose last execution has ended or was withdrawn: free its slot, and set the job's status."""
-    board.runs.end_run(run)
+    scheduler.runs.end_run(run)
     if job is None:
         return
-    if not run.ran:
-        if run.first.left_out:
-            step.set_state(board.states, job.name, _state_after_miss(board, job, run.first))
+    if not run.may_have_run:
+        if run.first.counts_as_missed:
+            step.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
         return
-    state, status = board.state(job.name), run.status()
+    state, status = scheduler.state(job.name), run.status()
     success, newest = status is JobStatus.SUCCESS, run.group >= state.status_group
     if newest:
-        group = min(run.group, board.now)  # A run that started early must not hide later ones.
-        state = msgspec.structs.replace(state, status=status, status_group=group, check=run.check())
-    state = board.observer.run_ended(state, job, run, last, success=success, newest=newest)
+        group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
+        state = msgspec.structs.replace(state, status=status, status_group=group, check=run.worst_check_status())
+    state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if success and job.ephemeral:
         state = msgspec.structs.replace(state, spent=True)
-        board.timeline.remove(job.name)
-    step.set_state(board.states, job.name, state)
-    remember_dependents(board, run, success=success)
+        scheduler.timeline.remove(job.name)
+    step.set_state(scheduler.states, job.name, state)
+    remember_dependents(scheduler, run, success=success)
 
 
-def withdraw_if_refused(board: Board, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
+def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """Withdraw an unstarted execution that its node's newly announced limits forbid, and return whether it was
     withdrawn. A retry is still sent, so that the node's refusal explains why the failed run has no further attempt."""
-    limits = board.node_limits.by_node.get(execution.node)
+    limits = scheduler.node_limits.by_node.get(execution.node)
     reason = "" if limits is None else limits.refusal(job.executor, job.executor_config)
-    if not reason or execution.attempt > 1 or execution.key in board.kills:
+    if not reason or execution.attempt > 1 or execution.key in scheduler.kills:
         return False
-    if pass_on(board, step, execution, reason):
+    if reassign(scheduler, step, execution, reason):
         return True
-    run = board.runs[execution.job, execution.group]
+    run = scheduler.runs[execution.job, execution.group]
     if len(run.executions) == 1:
-        missing = Blocker(Reason.NO_TARGET, lacking(job, [(execution.node, reason)]))
-        result = missing.record(execution, State.SKIPPED, finished=now)
-        end_execution(board, step, result, now)
-        count_missed(board, step, result)
+        missing = Blocker(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
+        result = missing.apply_to(execution, State.SKIPPED, finished=now)
+        end_execution(scheduler, step, result, now)
+        count_missed(scheduler, step, result)
         return True
     run.remove(execution.key)
-    if run.complete:
-        _end_run(board, step, run, job, None)
+    if run.is_complete:
+        _end_run(scheduler, step, run, job, None)
     step.put_run(run)
     if run.may_leave_store:
-        leave_store(board, step, run)
+        remove_from_store(scheduler, step, run)
     return True
 
 
-def count_missed(board: Board, step: Step, result: Execution) -> None:
+def count_missed(scheduler: SchedulerState, step: Step, result: Execution) -> None:
     """Count a run that should have taken place and did not. The job counts as failed until a newer run succeeds. Its
     check status doesn't change."""
-    job = board.job_of(result)
+    job = scheduler.job_of(result)
     if job is not None:
-        state = _state_after_miss(board, job, result)
-        step.set_state(board.states, job.name, counted(state, result, board.folded_of(job.name)))
+        state = _state_after_miss(scheduler, job, result)
+        step.set_state(scheduler.states, job.name, count_execution(state, result, scheduler.digest_position(job.name)))
 
 
-def _state_after_miss(board: Board, job: Job, result: Execution) -> JobState:
+def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a missed run, which is not counted yet."""
-    state, group = board.state(job.name), max(result.group, result.last)
+    state, group = scheduler.state(job.name), max(result.group, result.last)
     newest = group >= state.status_group
     if newest:
         state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=group)
-    return board.observer.missed(state, job, result, newest=newest)
+    return scheduler.observer.on_missed(state, job, result, newest=newest)
 
 
-def replace(board: Board, step: Step, execution: Execution) -> None:
-    run = board.runs[execution.job, execution.group]
+def replace_execution(scheduler: SchedulerState, step: Step, execution: Execution) -> None:
+    run = scheduler.runs[execution.job, execution.group]
     run.put(execution)
     step.put_run(run)
 
 
-def remove_stored(board: Board, step: Step) -> None:
+def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
     """Remove the runs that the history now holds, and whose reports (mails, web hooks) have been sent."""
-    stored = board.inbox.stored
-    while stored and step.room(1):
+    stored = scheduler.inbox.archived
+    while stored and step.has_room(1):
         execution = stored.popleft()
         key = execution.key
-        reported = key in board.inbox.reports_sent
-        board.inbox.reports_sent.discard(key)
-        run, current = board.runs.of_execution(key), board.runs.execution(key)
+        reported = key in scheduler.inbox.reports_sent
+        scheduler.inbox.reports_sent.discard(key)
+        run, current = scheduler.runs.of_execution(key), scheduler.runs.execution(key)
         if run is None or current is None:
             continue
-        if reported and current.outline == execution.outline:
+        if reported and current.without_details == execution.without_details:
             run.reports_sent |= {key}
         if current != execution:  # A late result may have replaced `lost`, and the history doesn't have it yet.
             continue
@@ -237,18 +248,20 @@ def remove_stored(board: Board, step: Step) -> None:
         if reported and run.external:  # The run stays in the store, so the next leader must know of the report.
             step.put_run(run)
         if run.may_leave_store:
-            leave_store(board, step, run)
+            remove_from_store(scheduler, step, run)
 
 
 # ---- Changes to a single execution.
 
 
-def finished(execution: Execution, report: Ended, *, returned: int = 0, check: bool = False) -> Execution:
+def with_result(
+    execution: Execution, report: ExecutionEnded, *, returned_chars: int = 0, job_is_check: bool = False
+) -> Execution:
     """Return the execution with the node's result. `returned_chars` is the amount of data that the run's other
     executions have returned. If the execution was `lost`, `Execution.replaced` notes that."""
     error, data = report.error, report.data
     exited_by_itself = report.state in (State.SUCCESS, State.FAILED)
-    if len(data) > MAX_RETURNED - returned:
+    if len(data) > MAX_RETURN_DATA_CHARS - returned_chars:
         data = ""
         error = "; ".join(filter(None, (error, "the data that it returned is not kept: its run has too much")))
     return msgspec.structs.replace(
@@ -257,11 +270,11 @@ def finished(execution: Execution, report: Ended, *, returned: int = 0, check: b
         started=report.started,
         finished=report.finished,
         exit_code=report.exit_code,
-        error=error[:MAX_ERROR],
+        error=error[:MAX_ERROR_CHARS],
         return_data=data,
         usage=report.usage,
-        check=check_status(report.exit_code, by_itself=exited_by_itself)
-        if check or execution.check
+        check=check_status(report.exit_code, exited_by_itself=exited_by_itself)
+        if job_is_check or execution.check
         else CheckStatus.NONE,
         output_size=report.size,
         output_sha256=report.sha256,
@@ -274,17 +287,19 @@ def _attribute_kill(result: Execution, by: str) -> Execution:
     """Add the user who killed the execution. An empty name means that a newer run replaced it."""
     if result.state is not State.KILLED:
         return result
-    return msgspec.structs.replace(result, ended_by=by, error=result.error if by else REPLACED)
+    return msgspec.structs.replace(result, ended_by=by, error=result.error if by else REPLACED_ERROR)
 
 
-def lost(execution: Execution, now: TimeNs, error: str, *, check: bool = False) -> Execution:
+def mark_lost(execution: Execution, now: TimeNs, error: str, *, job_is_check: bool = False) -> Execution:
     """Return the execution as lost, or as missed if its dispatch was never sent."""
-    status = CheckStatus.UNKNOWN if check else CheckStatus.NONE
-    result = msgspec.structs.replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR], check=status)
-    return _mark_missed(result) if execution.unsent else result
+    status = CheckStatus.UNKNOWN if job_is_check else CheckStatus.NONE
+    result = msgspec.structs.replace(
+        execution, state=State.LOST, finished=now, error=error[:MAX_ERROR_CHARS], check=status
+    )
+    return _mark_missed(result) if execution.is_unsent else result
 
 
-def never_started(executions: Iterable[Execution], inventory: Inventory, at: TimeNs) -> list[Execution]:
+def find_never_started(executions: Iterable[Execution], inventory: Inventory, at: TimeNs) -> list[Execution]:
     """Return the lost executions that never started according to the node's inventory at the time `at`, as missed.
 
     The inventory proves that, because a node keeps each execution until the history has its result, and never starts a
@@ -293,7 +308,7 @@ def never_started(executions: Iterable[Execution], inventory: Inventory, at: Tim
     return [
         _mark_missed(msgspec.structs.replace(execution, replaced=_replaced_states(execution)))
         for execution in executions
-        if execution.error.startswith(OUT_OF_CONTACT)
+        if execution.error.startswith(OUT_OF_CONTACT_ERROR)
         and execution.started is None
         and (execution.finished or at) < at
         and execution.spool == inventory.spool
@@ -313,7 +328,7 @@ def _replaced_states(execution: Execution) -> tuple[str, ...]:
     return (*execution.replaced, f"lost at {execution.finished}: {execution.error}")
 
 
-def retry(
+def plan_retry(
     job: Job,
     failed: Execution,
     members: Sequence[Member],
@@ -322,7 +337,7 @@ def retry(
     epoch: int,
     *,
     refused: bool = False,
-    taken: Container[Key] = (),
+    used_keys: Container[ExecutionKey] = (),
 ) -> Execution | None:
     """Return the next attempt after a failed one, or None if the job allows none. If the job may retry on any node, a
     reachable node is preferred, and a node is left out if its key for that attempt is among the `used_keys`.
@@ -333,8 +348,8 @@ def retry(
         return None
     node = failed.node
     if job.retry.on is RetryTarget.ANY:
-        nodes = matching(job.tags, able(job, members)) or [failed.node]
-        nodes = [name for name in nodes if (failed.job, failed.group, failed.attempt + 1, name) not in taken]
+        nodes = matching_node_names(job.tags, capable_members(job, members)) or [failed.node]
+        nodes = [name for name in nodes if (failed.job, failed.group, failed.attempt + 1, name) not in used_keys]
         others = [name for name in nodes if name != failed.node] or ([] if refused else nodes)
         if not others:
             return None

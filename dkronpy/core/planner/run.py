@@ -9,23 +9,22 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import JobStatus
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.records import UNDEFINED as UNDEFINED  # MOVED
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import BY_HAND, Execution, Reason, State
-from dkronpy.core.options.checks import CheckStatus, worst
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Reason, State
+from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import TimeNs
 
-MAX_EXECUTIONS: Final = 700
-MAX_RECORD: Final = 230_000
+MAX_EXECUTIONS_PER_RUN: Final = 700
+MAX_DETAILED_RECORD_BYTES: Final = 230_000
 """A larger record leaves out the details of results."""
 _MAX_RECORD_BYTES: Final = 240_000
 """The limit for a record without details. The largest commit that can contain it still fits into every store."""
 _DEPENDENT_NAME_BYTES: Final = 70
 
 _NO_REPORT = Reason.NO_REPORT.value
-_NO_KEYS = frozenset[Key]()
+_NO_KEYS = frozenset[ExecutionKey]()
 _encode: Final = msgspec.json.Encoder().encode
 
 
@@ -38,7 +37,7 @@ class Run:
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
-        self.executions: dict[Key, Execution] = {execution.key: execution for execution in executions}
+        self.executions: dict[ExecutionKey, Execution] = {execution.key: execution for execution in executions}
         first = self.first
         self.job = first.job
         self.group = first.group
@@ -50,7 +49,7 @@ class Run:
         self.concurrency_group = first.concurrency_group
         self.external = first.reason == _NO_REPORT or first.reported != ""
         """Whether another scheduler starts the run. `external_runs.py` then removes it from the store."""
-        self.archived: set[Key] = set()
+        self.archived: set[ExecutionKey] = set()
         """Executions whose result is in the history."""
         self.reports_sent = _NO_KEYS
         """Executions whose reports were delivered or given up."""
@@ -65,8 +64,8 @@ class Run:
         """The run as the store keeps it. A very large record omits the details of results. They are only lost if the
         leader changes before the history has them."""
         executions = tuple(self.executions.values())
-        if self.size > MAX_RECORD:
-            executions = tuple(each.outline if each.state.final else each for each in executions)
+        if self.size > MAX_DETAILED_RECORD_BYTES:
+            executions = tuple(each.without_details if each.state.is_final else each for each in executions)
         if self.env or self.origin is not None:
             executions = tuple(msgspec.structs.replace(execution, env={}, origin=None) for execution in executions)
         if not self.reports_sent:
@@ -80,62 +79,62 @@ class Run:
         return self._size + _DEPENDENT_NAME_BYTES * len(self.dependents)
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether the record has no room for another execution."""
-        if len(self.executions) < MAX_EXECUTIONS and self._size <= MAX_RECORD:
+        if len(self.executions) < MAX_EXECUTIONS_PER_RUN and self._size <= MAX_DETAILED_RECORD_BYTES:
             return False
-        return len(self.executions) >= most_executions(self.first, [key[3] for key in self.executions])
+        return len(self.executions) >= max_executions_for(self.first, [key[3] for key in self.executions])
 
     @property
     def placeholder(self) -> Execution | None:
         """The record that stands for the run while it is queued; None once it has started or been given up."""
         first = self.first
-        return first if first.waits else None
+        return first if first.is_waiting else None
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether every execution has ended and no retry is left."""
         for execution in self.executions.values():  # noqa: SIM110  # faster than all(), on a hot path
-            if not execution.state.final:
+            if not execution.state.is_final:
                 return False
         return True
 
     @property
-    def ran(self) -> bool:
+    def may_have_run(self) -> bool:
         """Whether any execution was neither skipped nor missed."""
-        return any(execution.state.ran for execution in self.executions.values())
+        return any(execution.state.may_have_run for execution in self.executions.values())
 
     @property
-    def by_hand(self) -> bool:
-        return self.first.trigger in BY_HAND
+    def is_user_triggered(self) -> bool:
+        return self.first.trigger in USER_TRIGGERS
 
     @property
     def succeeded(self) -> bool:
         """Whether the run has ended, and every node succeeded on its last attempt."""
-        return self.complete and self.ran and self.status() is JobStatus.SUCCESS
+        return self.is_complete and self.may_have_run and self.status() is JobStatus.SUCCESS
 
     @property
-    def archived_completely(self) -> bool:
+    def is_fully_archived(self) -> bool:
         """Whether the run has ended, the history holds all of it, and its reports and dependent jobs are handled."""
-        return len(self.archived) == len(self.executions) and self.complete and not self.dependents
+        return len(self.archived) == len(self.executions) and self.is_complete and not self.dependents
 
     @property
     def may_leave_store(self) -> bool:
         """Whether the run isn't needed in the store any more."""
-        return self.archived_completely and not self.external
+        return self.is_fully_archived and not self.external
 
     @property
-    def decided(self) -> TimeNs:
+    def decided_at(self) -> TimeNs:
         """When the leader created the run. For a cancelled trigger, that is before the time in `group`."""
         return self.first.decided
 
     @property
-    def ended(self) -> TimeNs:
+    def ended_at(self) -> TimeNs:
         """When the last execution ended; 0 while none has."""
         return max(execution.finished or 0 for execution in self.executions.values())
 
     @property
-    def returned(self) -> int:
+    def returned_chars(self) -> int:
         """The number of characters of data that the last attempts have returned."""
         return sum([len(execution.return_data) for execution in self.last_attempts()])
 
@@ -145,7 +144,7 @@ class Run:
         return {key[3] for key in self.used_keys} | {each.retry_of for each in self.executions.values()} - {""}
 
     @property
-    def used_keys(self) -> set[Key]:
+    def used_keys(self) -> set[ExecutionKey]:
         """The keys of the run's executions, including the dispatches that nodes have declined."""
         declined = {(*key[:3], each.node) for key, execution in self.executions.items() for each in execution.declined}
         return declined.union(self.executions)
@@ -159,15 +158,15 @@ class Run:
         self._size += _size(execution)
         self.executions[key] = execution
         self.archived.discard(key)
-        if key in self.reports_sent and (old is None or old.outline != execution.outline):
+        if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
             self.reports_sent -= {key}
 
-    def remove(self, key: Key) -> None:
+    def remove(self, key: ExecutionKey) -> None:
         self._size -= _size(self.executions.pop(key))
         self.archived.discard(key)
         self.reports_sent -= {key}
 
-    def forget_replaced(self) -> None:
+    def drop_retried_executions(self) -> None:
         """Remove executions that the history holds and that a later attempt has replaced, oldest first."""
         moved = any(execution.retry_of for execution in self.executions.values())
         replaced = self.archived - {execution.key for execution in self.last_attempts()}
@@ -185,7 +184,7 @@ class Run:
         retried = {(each.attempt - 1, each.retry_of or each.node) for each in ordered if each.attempt > 1}
         return [each for each in ordered if (each.attempt, each.node) not in retried]
 
-    def retried(self, execution: Execution) -> bool:
+    def was_retried(self, execution: Execution) -> bool:
         """Return whether a later attempt replaces this one."""
         replaced = execution.attempt + 1, execution.node
         return not execution.success and any(
@@ -199,17 +198,17 @@ class Run:
             return JobStatus.SUCCESS
         return JobStatus.PARTIALLY_FAILED if any(succeeded) else JobStatus.FAILED
 
-    def check(self) -> CheckStatus:
+    def worst_check_status(self) -> CheckStatus:
         """Return the worst Nagios status among the last attempts."""
-        return worst([execution.check for execution in self.last_attempts()])
+        return worst_status([execution.check for execution in self.last_attempts()])
 
 
-def most_executions(run: Execution, nodes: Iterable[str]) -> int:
+def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
     """Return how many executions on these nodes fit into one record. `run` is a sample execution of the run."""
     longest = max(nodes, key=lambda node: len(node.encode()))
     now = run.decided
     largest = msgspec.structs.replace(
-        run.outline,
+        run.without_details,
         attempt=100,
         node=longest,
         state=State.TIMED_OUT,
@@ -220,7 +219,7 @@ def most_executions(run: Execution, nodes: Iterable[str]) -> int:
         output_size=1 << 30,
     )
     shared = len(_encode((run.env, run.origin)))
-    return min(max(_MAX_RECORD_BYTES - shared, 0) // _size(largest), MAX_EXECUTIONS)
+    return min(max(_MAX_RECORD_BYTES - shared, 0) // _size(largest), MAX_EXECUTIONS_PER_RUN)
 
 
 def _size(execution: Execution) -> int:

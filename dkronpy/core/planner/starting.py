@@ -10,40 +10,47 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
-from dkronpy.core.model.runs.execution import BY_HAND, OF_FIRES, Execution, Obstacle, Reason, State, Trigger
-from dkronpy.core.options.executors import EXTERNAL
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.external_runs import decide_fire, is_reported
-from dkronpy.core.planner.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
-from dkronpy.core.planner.placement.targeting import automatic
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
+from dkronpy.core.planner.missing_nodes import (
+    MAX_FIRES_AWAITING_NODE,
+    Blocker,
+    find_nodes,
+    give_up_waiting,
+    node_wait_deadline,
+    waiting_placeholder,
+)
+from dkronpy.core.planner.placement.targeting import build_automatic_env
 from dkronpy.core.planner.results import count_missed
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.step import Decision, Dispatch, Step
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.step import Decision, PendingDispatch, Step
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.values.units import TimeNs
 
-MAX_TRIGGERED: Final = 100
+MAX_QUEUED_TRIGGERS: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
 
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
-def start(board: Board, step: Step, decision: Decision, now: TimeNs) -> None:
+def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, now: TimeNs) -> None:
     """Start the run of a decision. If it overlaps with other runs, its concurrency groups are full or it has no node,
     queue the run or record why it doesn't start."""
     job, fire, trigger, group = decision.job, decision.fire, decision.trigger, decision.group
     if group is None:
         # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
-        group = board.free_group(job.name, max(fire, job.created))
+        group = scheduler.unused_run_id(job.name, max(fire, job.created))
     template = Execution(
         job.name,
         group,
         trigger=trigger,
         fire=fire,
         decided=now,
-        epoch=board.epoch,
+        epoch=scheduler.epoch,
         env=with_defaults(job.parameters, decision.env),
         origin=decision.origin,
         ended_by=decision.cancelled_by,
@@ -51,67 +58,70 @@ def start(board: Board, step: Step, decision: Decision, now: TimeNs) -> None:
         count=decision.count,
     )
     if job.shadow and decision.reason is not Reason.CANCELLED:
-        _skip(board, step, template, _shadow_blocker(board, job, template, decision.reason))
+        _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, decision.reason))
         return
-    if job.executor == EXTERNAL:
-        if trigger is not Trigger.SCHEDULE or not is_reported(board, job.name, fire):
-            outcome = decide_fire(template, job, decision.reason, decision.obstacle, now)
-            if outcome.state.final:
-                _record_without_running(board, step, outcome)
+    if job.executor == EXTERNAL_EXECUTOR:
+        if trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, fire):
+            outcome = decide_external_fire(template, job, decision.reason, decision.obstacle, now)
+            if outcome.state.is_final:
+                _record_without_running(scheduler, step, outcome)
             else:
-                _add_run(board, step, [outcome])
+                _add_run(scheduler, step, [outcome])
         return
     if decision.reason is not None:
-        _skip(board, step, template, Blocker(decision.reason, decision.obstacle))
+        _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
         return
     if job.handover is not None and job.handover.elsewhere:
-        _start_during_cutover(board, step, job, template, job.handover.elsewhere)
+        _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
         return
-    nodes, missing = find_nodes(board, job, template)
+    nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
-    blocker = find_blocker(board, job, new=True)
-    if blocker is not None and (refusal := _queue_refusal(board, job, blocker, trigger, no_node=no_node)) is not None:
-        _skip(board, step, template, refusal)
+    blocker = find_blocker(scheduler, job, new=True)
+    if (
+        blocker is not None
+        and (refusal := _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)) is not None
+    ):
+        _skip(scheduler, step, template, refusal)
     elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
         since = fire if trigger is Trigger.SCHEDULE else now
-        until = waits_until(board, job, missing, trigger, now, since=since)
+        until = node_wait_deadline(scheduler, job, missing, trigger, now, since=since)
         if until > now:
-            _add_run(board, step, [await_node(template, missing, until)])
+            _add_run(scheduler, step, [waiting_placeholder(template, missing, until)])
         else:
-            _record_without_running(board, step, give_up(template, job, missing, now))
+            _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
-        _add_run(board, step, [blocker.record(template, State.QUEUED)])
+        _add_run(scheduler, step, [blocker.apply_to(template, State.QUEUED)])
     elif missing is not None:
-        _skip(board, step, template, missing)
+        _skip(scheduler, step, template, missing)
     else:
-        launch(board, step, job, template, nodes)
+        launch_run(scheduler, step, job, template, nodes)
         if now - fire > job.grace and trigger is Trigger.SCHEDULE:
-            state = board.observer.started_late(board.state(job.name), job, fire, group)
-            step.set_state(board.states, job.name, state)
+            state = scheduler.observer.on_started_late(scheduler.state(job.name), job, fire, group)
+            step.set_state(scheduler.states, job.name, state)
 
 
 def _start_during_cutover(
-    board: Board, step: Step, job: Job, template: Execution, foreign_nodes: Collection[str]
+    scheduler: SchedulerState, step: Step, job: Job, template: Execution, foreign_nodes: Collection[str]
 ) -> None:
     """Start a fire on all nodes except the `foreign_nodes`, where another scheduler still runs the job. The fire is
     never queued, because a queued run would later start on all nodes."""
-    nodes, missing = find_nodes(board, job, template)
+    nodes, missing = find_nodes(scheduler, job, template)
     if missing is not None:
-        _record_without_running(board, step, give_up(template, job, missing, template.decided))
+        _record_without_running(scheduler, step, give_up_waiting(template, job, missing, template.decided))
     elif own_nodes := [node for node in nodes if node not in foreign_nodes]:
-        launch(board, step, job, template, own_nodes)
+        launch_run(scheduler, step, job, template, own_nodes)
     else:
-        _skip(board, step, template, _shadow_blocker(board, job, template, None))
+        _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, None))
 
 
-def _shadow_blocker(board: Board, job: Job, template: Execution, reason: Reason | None) -> Blocker:
+def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, reason: Reason | None) -> Blocker:
     """Return what is recorded for a shadow job, which starts nothing: where it would have run, or why it would not."""
     if reason is not None:
         return Blocker(Reason.SHADOW, Obstacle(otherwise=reason))
-    if job.external:
+    if job.is_external:
         return Blocker(Reason.SHADOW)
-    nodes, missing = find_nodes(board, job, template)
-    if missing is not None and missing.away and (matches := board.candidates.of(job)).alive:
+    nodes, missing = find_nodes(scheduler, job, template)
+    if missing is not None and missing.absent_nodes and (matches := scheduler.candidates.for_job(job)).alive:
         # These nodes are alive but not yet connected to a new leader. A real run would have waited for them.
         nodes = matches.alive[: matches.limit]
         missing = None
@@ -120,28 +130,30 @@ def _shadow_blocker(board: Board, job: Job, template: Execution, reason: Reason 
     return Blocker(Reason.SHADOW, Obstacle(nodes=tuple(nodes)))
 
 
-def find_blocker(board: Board, job: Job, *, new: bool) -> Blocker | None:
+def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker | None:
     """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
     the queue, or `new`, and then must not overtake queued ones."""
-    queue = board.queue
+    queue = scheduler.queue
     if new and (waiting := queue.by_job.get(job.name)):
-        first = board.runs.placeholder(job.name, waiting[0])
+        first = scheduler.runs.placeholder(job.name, waiting[0])
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
         return Blocker(reason, Obstacle(ahead=waiting[0]))
-    if job.concurrency is not Concurrency.ALLOW and (groups := board.runs.in_flight.get(job.name)):
+    if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
         return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
     if job.concurrency_groups:
         names = job.concurrency_groups
-        if queue.free(names) is None or (new and queue.has_waiters(names, board.jobs)):
+        if queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs)):
             return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
     return None
 
 
-def _queue_refusal(board: Board, job: Job, blocker: Blocker, trigger: Trigger, *, no_node: bool) -> Blocker | None:
+def _queue_refusal(
+    scheduler: SchedulerState, job: Job, blocker: Blocker, trigger: Trigger, *, no_node: bool
+) -> Blocker | None:
     """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
     `no_node`, the catch-up policy decides which fires wait."""
-    waiting = board.queue.by_job.get(job.name, ())
+    waiting = scheduler.queue.by_job.get(job.name, ())
     queued = len(waiting)
     awaits_node = no_node and trigger is Trigger.SCHEDULE and blocker.reason is Reason.NO_TARGET
     if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
@@ -149,22 +161,22 @@ def _queue_refusal(board: Board, job: Job, blocker: Blocker, trigger: Trigger, *
     overlap = Blocker(Reason.OVERLAP, blocker.detail)
     # The limit is higher while a node is away, because the job may have to catch up when the node returns.
     waits_for_node = no_node or blocker.reason is Reason.NO_TARGET
-    max_queued = max(job.queue_limit, MAX_AWAITING) if waits_for_node else job.queue_limit
+    max_queued = max(job.queue_limit, MAX_FIRES_AWAITING_NODE) if waits_for_node else job.queue_limit
     if job.concurrency is Concurrency.ALLOW and queued >= max_queued:
         # Fires and users' triggers are counted separately, so that neither can keep the other out of the queue.
-        fires = sum(board.runs.placeholder(job.name, group).trigger in OF_FIRES for group in waiting)
-        if trigger in OF_FIRES:
+        fires = sum(scheduler.runs.placeholder(job.name, group).trigger in FIRE_TRIGGERS for group in waiting)
+        if trigger in FIRE_TRIGGERS:
             queued = fires
         else:
-            queued, max_queued = queued - fires, max(max_queued, MAX_TRIGGERED)
+            queued, max_queued = queued - fires, max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
-        case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _runs_only_backfills(board, job):
+        case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _runs_only_backfills(scheduler, job):
             return None  # A backfill must not cause a current fire to be skipped.
         case Concurrency.FORBID if queued or blocker.reason is Reason.OVERLAP:
             return overlap
         case Concurrency.QUEUE_ONE if queued:
             return overlap
-        case Concurrency.QUEUE_NEWEST if queued and trigger in OF_FIRES:
+        case Concurrency.QUEUE_NEWEST if queued and trigger in FIRE_TRIGGERS:
             return overlap
         case Concurrency.QUEUE_NEWEST | Concurrency.CANCEL_OTHER | Concurrency.REPLACE:
             return None
@@ -174,14 +186,14 @@ def _queue_refusal(board: Board, job: Job, blocker: Blocker, trigger: Trigger, *
             return None
 
 
-def _runs_only_backfills(board: Board, job: Job) -> bool:
+def _runs_only_backfills(scheduler: SchedulerState, job: Job) -> bool:
     """Return whether the job has runs in flight, and a backfill has started all of them."""
-    return {execution.trigger for execution in board.runs.executions_in_flight(job.name)} == {Trigger.BACKFILL}
+    return {execution.trigger for execution in scheduler.runs.executions_in_flight(job.name)} == {Trigger.BACKFILL}
 
 
-def launch(board: Board, step: Step, job: Job, template: Execution, nodes: list[str]) -> None:
+def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execution, nodes: list[str]) -> None:
     """Start an execution on each of these nodes."""
-    concurrency_group = board.queue.free(job.concurrency_groups) or ""
+    concurrency_group = scheduler.queue.find_free_group(job.concurrency_groups) or ""
     executions = [
         msgspec.structs.replace(
             template,
@@ -189,52 +201,52 @@ def launch(board: Board, step: Step, job: Job, template: Execution, nodes: list[
             node=node,
             state=State.DISPATCHED,
             reason="",
-            not_before=board.now if template.waits else 0,
+            not_before=scheduler.now if template.is_waiting else 0,
             waited_for=template.reason,
             error="",
             obstacle=None,
-            epoch=board.epoch,
-            spool=board.spools.get(node, ""),
+            epoch=scheduler.epoch,
+            spool=scheduler.spools.get(node, ""),
             concurrency_group=concurrency_group,
         )
         for node in nodes
     ]
-    _add_run(board, step, executions)
+    _add_run(scheduler, step, executions)
     step.decided.append(executions[0])
     for execution in executions:
-        order(board, step, job, execution)
+        dispatch_execution(scheduler, step, job, execution)
 
 
-def _skip(board: Board, step: Step, template: Execution, blocker: Blocker) -> None:
+def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: Blocker) -> None:
     state = State.MISSED if blocker.reason in TOO_LATE_REASONS else State.SKIPPED
-    _record_without_running(board, step, blocker.record(template, state, finished=template.decided))
+    _record_without_running(scheduler, step, blocker.apply_to(template, state, finished=template.decided))
 
 
-def _record_without_running(board: Board, step: Step, result: Execution) -> None:
+def _record_without_running(scheduler: SchedulerState, step: Step, result: Execution) -> None:
     result = msgspec.structs.replace(result, env={})
-    _add_run(board, step, [result])
+    _add_run(scheduler, step, [result])
     step.decided.append(result)
     step.results.append((result, None))
-    if result.left_out:
-        count_missed(board, step, result)
-    elif result.trigger not in BY_HAND and (job := board.current(result.job)) is not None:
-        before = board.state(job.name)
-        state = board.observer.skipped(before, job, result)
+    if result.counts_as_missed:
+        count_missed(scheduler, step, result)
+    elif result.trigger not in USER_TRIGGERS and (job := scheduler.current(result.job)) is not None:
+        before = scheduler.state(job.name)
+        state = scheduler.observer.on_skipped(before, job, result)
         if state is not before:
-            step.set_state(board.states, job.name, state)
+            step.set_state(scheduler.states, job.name, state)
 
 
-def _add_run(board: Board, step: Step, executions: list[Execution]) -> None:
+def _add_run(scheduler: SchedulerState, step: Step, executions: list[Execution]) -> None:
     run = Run(executions)
-    board.add_run(run)
+    scheduler.add_run(run)
     step.put_run(run)
 
 
-def order(board: Board, step: Step, job: Job, execution: Execution) -> None:
+def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, execution: Execution) -> None:
     """Add the dispatch for an execution to the step. The leader sends it after the commit."""
-    env = automatic(job, execution, board.states.get(job.name), board.epoch)
-    env.update(board.env)
-    message = Order(
+    env = build_automatic_env(job, execution, scheduler.states.get(job.name), scheduler.epoch)
+    env.update(scheduler.env)
+    message = Dispatch(
         execution.job,
         execution.group,
         execution.attempt,
@@ -245,4 +257,4 @@ def order(board: Board, step: Step, job: Job, execution: Execution) -> None:
         execution.env,
         job.processors != {},
     )
-    step.orders.append(Dispatch(message, execution.spool))
+    step.dispatches.append(PendingDispatch(message, execution.spool))

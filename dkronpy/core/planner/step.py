@@ -11,10 +11,19 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.nodes.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.messages import (
+    Dispatch,
+    DispatchRejected,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    Inventory,
+    KillExecution,
+)
 from dkronpy.core.model.records import Backfill, Cursor, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Origin, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import TimeNs
@@ -34,7 +43,7 @@ class Inbox:
     """Triggers as (job, group, record)."""
     reports: deque[tuple[str, str, HostReport]] = field(default_factory=deque)
     """Hosts' reports about external runs, as (job, id of the run, report)."""
-    kills: deque[tuple[Key, str]] = field(default_factory=deque)
+    kills: deque[tuple[ExecutionKey, str]] = field(default_factory=deque)
     """Executions to end, and who asked for that."""
     backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque)
     """Each job's current backfill, or None if it was deleted."""
@@ -43,30 +52,30 @@ class Inbox:
 
     inventories: deque[tuple[str, Inventory]] = field(default_factory=deque)
     """The executions that each node lists when it connects to the leader."""
-    started: dict[Key, Started] = field(default_factory=dict)
-    ended: deque[Ended] = field(default_factory=deque)
-    resend: dict[Key, None] = field(default_factory=dict)
+    started: dict[ExecutionKey, ExecutionStarted] = field(default_factory=dict)
+    ended: deque[ExecutionEnded] = field(default_factory=deque)
+    resend: dict[ExecutionKey, None] = field(default_factory=dict)
     """An ordered set of the dispatches to send again, because their nodes don't have them."""
 
     # From the leader itself.
 
-    lost: deque[tuple[Key, str]] = field(default_factory=deque)
+    lost: deque[tuple[ExecutionKey, str]] = field(default_factory=deque)
     """Executions whose result will never be known, with the reason."""
-    stored: deque[Execution] = field(default_factory=deque)
+    archived: deque[Execution] = field(default_factory=deque)
     """Executions that the history holds, and whose reports (mails, web hooks) were delivered or given up."""
-    reports_sent: set[Key] = field(default_factory=set)
+    reports_sent: set[ExecutionKey] = field(default_factory=set)
     """The executions in `archived` that had any reports to send."""
     cleared: deque[tuple[str, TimeNs]] = field(default_factory=deque)
     """Jobs whose history was deleted on request, up to a time."""
     purged: deque[str] = field(default_factory=deque)
     """Deleted jobs whose history, edits and links are gone."""
 
-    def reject(self, message: Rejected, now: TimeNs) -> None:
+    def reject(self, message: DispatchRejected, now: TimeNs) -> None:
         """Note that a node will not start a dispatch. The attempt has failed, unless it may be sent again."""
         if message.again:
             self.resend[message.key] = None
         else:
-            self.ended.append(Ended(message.key, State.FAILED, None, now, error=message.reason))
+            self.ended.append(ExecutionEnded(message.key, State.FAILED, None, now, error=message.reason))
 
 
 class Decision(msgspec.Struct, frozen=True):
@@ -81,7 +90,7 @@ class Decision(msgspec.Struct, frozen=True):
     """The run's id. With None, it is the first unused number from `fire` on."""
     env: dict[str, str] = {}
     """The environment that the schedule or the trigger adds."""
-    origin: Origin | None = None
+    origin: TriggerOrigin | None = None
     cancelled_by: str = ""
     last: TimeNs = 0
     """The last fire that this decision is for, if it is for several."""
@@ -89,7 +98,7 @@ class Decision(msgspec.Struct, frozen=True):
     """The number of fires that this decision is for."""
 
 
-MAX_SIZE: Final = 60_000
+MAX_STEP_BYTES: Final = 60_000
 """A step with this many bytes takes no further decision. One decision adds at most a large run, the states of its job
 and its dependents, and a few small records. So every step fits into the 350 kB that every store accepts."""
 _KEY_BYTES: Final = 150
@@ -99,10 +108,10 @@ _EMPTY_STATE: Final = JobState()
 _encode: Final = msgspec.json.Encoder().encode
 
 
-class Dispatch(msgspec.Struct, frozen=True, gc=False):
+class PendingDispatch(msgspec.Struct, frozen=True, gc=False):
     """A dispatch to send after the commit, and the id of the node's spool for which it is valid."""
 
-    order: Order
+    dispatch: Dispatch
     spool: str
 
 
@@ -115,26 +124,26 @@ class Step:
     conditional on the revision of its `cursor` record."""
 
     max_changes: int = 0
-    max_size: int = MAX_SIZE
-    max_run: float = math.inf
+    max_bytes: int = MAX_STEP_BYTES
+    max_run_bytes: float = math.inf
     """The results and dispatches of runs with larger records have to wait for another step."""
     runs: dict[tuple[str, int], RunRecord | None] = field(default_factory=dict)
     states: dict[str, JobState | None] = field(default_factory=dict)
     triggers: dict[tuple[str, int], TriggerRecord | None] = field(default_factory=dict)
-    done: set[tuple[str, Any]] = field(default_factory=set)
+    handled_requests: set[tuple[str, Any]] = field(default_factory=set)
     """The stored requests that the leader has handled and now deletes, as (kind, id)."""
     records: dict[tuple[str, str], Any] = field(default_factory=dict)
     """The leader's records of any other kind, by (kind, id)."""
     cursor: Cursor | None = None
-    orders: list[Dispatch] = field(default_factory=list)
-    kills: list[Kill] = field(default_factory=list)
-    results: list[tuple[Execution, Ended | None]] = field(default_factory=list)
+    dispatches: list[PendingDispatch] = field(default_factory=list)
+    kills: list[KillExecution] = field(default_factory=list)
+    results: list[tuple[Execution, ExecutionEnded | None]] = field(default_factory=list)
     """Finished executions to write to the history, each with the node's report if there is one."""
-    late_reports: list[Ended] = field(default_factory=list)
+    late_reports: list[ExecutionEnded] = field(default_factory=list)
     """Reports on executions that have left the store, or have gone to another node."""
     decided: list[Execution] = field(default_factory=list)
     """Fires and triggers that this step decides, as one execution of each run, for the metrics."""
-    spent: list[str] = field(default_factory=list)
+    finished_ephemeral_jobs: list[str] = field(default_factory=list)
     """Ephemeral jobs that have succeeded and are to be deleted."""
     purge: list[tuple[str, TimeNs]] = field(default_factory=list)
     """Deleted jobs whose history, edits and links are to be deleted up to a time."""
@@ -150,21 +159,28 @@ class Step:
 
     @property
     def changes(self) -> int:
-        return len(self._runs) + len(self.states) + len(self.triggers) + len(self.records) + len(self.done)
+        return len(self._runs) + len(self.states) + len(self.triggers) + len(self.records) + len(self.handled_requests)
 
     @property
-    def empty(self) -> bool:
+    def is_empty(self) -> bool:
         """Whether there is nothing to commit and nothing to do."""
-        effects = self.orders or self.kills or self.results or self.late_reports or self.spent or self.purge
+        effects = (
+            self.dispatches
+            or self.kills
+            or self.results
+            or self.late_reports
+            or self.finished_ephemeral_jobs
+            or self.purge
+        )
         return not (self.changes or effects or self.cursor)
 
-    def room(self, changes: int, run: Run | None = None) -> bool:
+    def has_room(self, changes: int, run: Run | None = None) -> bool:
         """Return whether the step can take a decision that changes this number of records. The byte limit does not
         apply to the `run` that has filled the step, because a run's record has a limit of its own."""
         count = self.changes
-        if count + changes > self.max_changes or (run is not None and run.size > self.max_run):
+        if count + changes > self.max_changes or (run is not None and run.size > self.max_run_bytes):
             return False
-        filled = self._size + _KEY_BYTES * count >= self.max_size
+        filled = self._size + _KEY_BYTES * count >= self.max_bytes
         return not filled or (run is not None and (run.job, run.group) == self._filled_by)
 
     def put_run(self, run: Run) -> None:
@@ -190,11 +206,11 @@ class Step:
             self._track_size((kind, id), len(_encode(record)))
         self.records[kind, id] = record
 
-    def written(self, kind: str) -> dict[str, Any]:
+    def records_of_kind(self, kind: str) -> dict[str, Any]:
         """Return the records of one kind that were given to `put`, by id."""
         return {id: record for (record_kind, id), record in self.records.items() if record_kind == kind}
 
-    def seal(self) -> None:
+    def finalize(self) -> None:
         """Make the records of the runs, after all decisions."""
         for key, run in self._runs.items():
             self.runs[key] = None if run is None else run.record
@@ -202,7 +218,7 @@ class Step:
     def _track_size(self, key: object, size: int) -> None:
         self._size += size - self._sizes.get(key, 0)
         self._sizes[key] = size
-        if self._filled_by is None and self._size >= self.max_size:
+        if self._filled_by is None and self._size >= self.max_bytes:
             self._filled_by = key
 
     def set_state(self, states: dict[str, JobState], name: str, state: JobState) -> None:

@@ -6,12 +6,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from dkronpy.core.model.auth.roles import Access, Need, Refusal, Role, fits
+from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, matches_any
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import Member, value_of
-from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.nodes.member import Member, strip_tag_count
+from dkronpy.core.model.outage import OWNER_CHANNEL
 
-Attracted = Callable[[Job], Iterable[str]]
+RoutedChannelsLookup = Callable[[Job], Iterable[str]]
 """Returns the channels whose routing rules match a job, for example by its owner."""
 
 
@@ -19,16 +19,16 @@ class Teams:
     """The teams that a cluster's roles stand for."""
 
     def __init__(self, roles: Iterable[Role] = ()) -> None:
-        self._roles = sorted((role for role in roles if not role.for_all), key=lambda role: role.name)
-        self._team_patterns = [pattern for role in self._roles for pattern in role.claims]
+        self._roles = sorted((role for role in roles if not role.covers_all_jobs), key=lambda role: role.name)
+        self._team_patterns = [pattern for role in self._roles for pattern in role.team_patterns]
 
-    def of(self, name: str, job: Job | None) -> str:
+    def team_of(self, name: str, job: Job | None) -> str:
         """Return a job's team: the names of all team roles that cover it, or "" if none does. Using all names keeps a
         role from making its jobs count for another team. `job` is None for a deleted job."""
         return " ".join(role.name for role in self._roles if role.covers(name, job))
 
     def may_notify(self, role: Role, channel: str) -> bool:
-        return channel == OWNER or self._may_use(role, role.channels, channel)
+        return channel == OWNER_CHANNEL or self._may_use(role, role.channels, channel)
 
     def may_join(self, role: Role, group: str) -> bool:
         return self._may_use(role, role.concurrency_groups, group)
@@ -37,20 +37,24 @@ class Teams:
         """Return whether a role may use a channel or group. If the role lists no `allowed` names, it may use the names
         that match its job patterns, and the names that match no team's patterns."""
         if allowed:
-            return fits(name, allowed)
-        return role.for_all or fits(name, role.jobs) or not fits(name, self._team_patterns)
+            return matches_any(name, allowed)
+        return role.covers_all_jobs or matches_any(name, role.jobs) or not matches_any(name, self._team_patterns)
 
     # ---- Writing a job.
 
-    def refusals(self, access: Access, old: Job | None, new: Job, routed_channels: Attracted) -> Sequence[Refusal]:
+    def refusals(
+        self, access: Access, old: Job | None, new: Job, routed_channels: RoutedChannelsLookup
+    ) -> Sequence[Refusal]:
         """Return a refusal for each channel and concurrency group that the caller may not add to a job. The job may
         keep the ones that it already has. `old` is None for a new job."""
-        roles = (role for role in access.roles if role.grants(Need.EDIT) and role.covers(new.name, new))
+        roles = (role for role in access.roles if role.grants(Permission.EDIT) and role.covers(new.name, new))
         return min(([*self._refusals(role, old, new, routed_channels)] for role in roles), key=len, default=())
 
-    def _refusals(self, role: Role, old: Job | None, new: Job, routed_channels: Attracted) -> Iterator[Refusal]:
+    def _refusals(
+        self, role: Role, old: Job | None, new: Job, routed_channels: RoutedChannelsLookup
+    ) -> Iterator[Refusal]:
         existing = () if old is None else (*old.notify.channels, *routed_channels(old))
-        for field, name in new.notify.named:
+        for field, name in new.notify.channel_fields:
             if name not in existing and not self.may_notify(role, name):
                 yield field, _refusal_message(role, "channels", role.channels, name, "channel")
         if any(name not in existing and not self.may_notify(role, name) for name in routed_channels(new)):
@@ -71,8 +75,12 @@ def _refusal_message(role: Role, field: str, allowed: Sequence[str], name: str, 
 
 def may_run_on(role: Role, node: Member) -> bool:
     """Return whether a role's required tags can select this node, and the node allows one of the role's users."""
-    tagged = all(key in node.tags and fits(node.tags[key], (value_of(tag),)) for key, tag in role.tags.items())
+    tagged = all(
+        key in node.tags and matches_any(node.tags[key], (strip_tag_count(tag),)) for key, tag in role.tags.items()
+    )
     if not (tagged and role.users and node.limits is not None and node.limits.users):
         return tagged
     role_users, allowed = [pattern.partition(":")[0] for pattern in role.users], node.limits.users
-    return any(fits(name, allowed) for name in role_users) or any(fits(name, role_users) for name in allowed)
+    return any(matches_any(name, allowed) for name in role_users) or any(
+        matches_any(name, role_users) for name in allowed
+    )

@@ -11,15 +11,16 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import CatchupPolicy, Job, JobState, JobStatus
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.job import CatchupPolicy, Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.counters import Folded, counted
-from dkronpy.core.planner.starting import start
+from dkronpy.core.planner.counters import DigestPosition, count_execution
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting import apply_decision
 from dkronpy.core.planner.step import Decision, Step
-from dkronpy.core.planner.timing.fires import ON_TIME
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
 
 # ---- Carries out triggers when they are due, or cancels them.
@@ -28,41 +29,41 @@ from dkronpy.core.values.units import TimeNs
 # conditions as a scheduled run: pause, calendars, whether the job is enabled, and how late it may be.
 
 
-def start_triggers(board: Board, step: Step, now: TimeNs) -> None:
+def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Carry out the triggers that are due, while the step has room."""
-    while board.later_triggers and board.later_triggers[0][0] <= now:
-        _, name, group = heapq.heappop(board.later_triggers)
-        board.new_triggers.append((name, group))
+    while scheduler.later_triggers and scheduler.later_triggers[0][0] <= now:
+        _, name, group = heapq.heappop(scheduler.later_triggers)
+        scheduler.new_triggers.append((name, group))
     postponed: deque[tuple[str, int]] = deque()
-    while board.new_triggers and step.room(2):
-        name, group = board.new_triggers.popleft()
-        record = board.triggers.get((name, group))
+    while scheduler.new_triggers and step.has_room(2):
+        name, group = scheduler.new_triggers.popleft()
+        record = scheduler.triggers.get((name, group))
         if record is None:
             continue  # The trigger was cancelled.
-        if board.awaits_edit(name, record.at):
+        if scheduler.awaits_edit(name, record.at):
             postponed.append((name, group))
-        elif record.planned and record.at > now and name in board.jobs:
-            heapq.heappush(board.later_triggers, (record.at, name, group))
+        elif record.is_planned and record.at > now and name in scheduler.jobs:
+            heapq.heappush(scheduler.later_triggers, (record.at, name, group))
         else:
-            _consume_trigger(board, step, name, group, record, now)
-    board.new_triggers.extendleft(reversed(postponed))
+            _consume_trigger(scheduler, step, name, group, record, now)
+    scheduler.new_triggers.extendleft(reversed(postponed))
 
 
-def cancel_trigger(board: Board, step: Step, key: Key, now: TimeNs) -> bool:
+def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now: TimeNs) -> bool:
     """Cancel the trigger with this key, unless it has been carried out. Return False if the leader doesn't know its job
     yet, in which case the caller must try again later."""
     name, group, attempt, node = key
-    record = board.triggers.get((name, group))
+    record = scheduler.triggers.get((name, group))
     if record is None or attempt or node:
         return True
-    if name not in board.jobs and board.awaits_edit(name, record.at):
+    if name not in scheduler.jobs and scheduler.awaits_edit(name, record.at):
         return False
-    _consume_trigger(board, step, name, group, record, now, Reason.CANCELLED, board.kills[key])
+    _consume_trigger(scheduler, step, name, group, record, now, Reason.CANCELLED, scheduler.kills[key])
     return True
 
 
 def _consume_trigger(
-    board: Board,
+    scheduler: SchedulerState,
     step: Step,
     name: str,
     group: int,
@@ -71,43 +72,43 @@ def _consume_trigger(
     reason: Reason | None = None,
     cancelled_by: str = "",
 ) -> None:
-    del board.triggers[name, group]
+    del scheduler.triggers[name, group]
     if (name, group) in step.triggers:  # This step added the trigger, so the store will never echo it.
-        board.own_triggers.discard((name, group))
+        scheduler.own_triggers.discard((name, group))
     step.triggers[name, group] = None
-    job = board.jobs.get(name)
-    if job is None or record.since < job.created:
+    job = scheduler.jobs.get(name)
+    if job is None or record.requested_at < job.created:
         return  # The job was deleted with its history.
     decision = Decision(
         job,
         record.at,
         record.kind,
-        reason or _skip_reason(board, job, record, now),
+        reason or _skip_reason(scheduler, job, record, now),
         group=group,
         env=record.env,
         origin=record.origin,
         cancelled_by=cancelled_by,
     )
-    start(board, step, decision, now)
+    apply_decision(scheduler, step, decision, now)
 
 
-def _skip_reason(board: Board, job: Job, record: TriggerRecord, now: TimeNs) -> Reason | None:
+def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now: TimeNs) -> Reason | None:
     """Return why a trigger may not run, or None if it may. A request to run now always may, unless it comes from a
     backup that was restored with `--paused`. Triggers by parents or for a later time follow the rules of schedules."""
-    if board.from_backup(record.at):
+    if scheduler.is_from_trial_restore(record.at):
         return Reason.PAUSED
-    if record.kind is not Trigger.PARENT and not record.planned:
+    if record.kind is not Trigger.PARENT and not record.is_planned:
         return None
-    if board.pause is not None and board.pause.covers(record.at):
+    if scheduler.pause is not None and scheduler.pause.covers(record.at):
         return Reason.PAUSED
-    if board.exclusions.at(job, record.at) is not None:
+    if scheduler.exclusions.find(job, record.at) is not None:
         return Reason.EXCLUDED
     begun = job.starts_at is None or record.at >= job.starts_at
     expired = job.expires_at is not None and record.at > job.expires_at
     if not begun or expired or job.disabled:
         return Reason.DISABLED
     late = now - record.at
-    if not record.planned or late < ON_TIME:
+    if not record.is_planned or late < ON_TIME_TOLERANCE_NS:
         return None
     if late > job.catchup.window:
         return Reason.OUTSIDE_WINDOW
@@ -119,13 +120,13 @@ def _skip_reason(board: Board, job: Job, record: TriggerRecord, now: TimeNs) -> 
 # An import sends a job's runs in the order in which they ended, and the job's state remembers the last one. So an
 # import can be repeated, or continued when the other system has run the job again.
 
-AT_ONCE: Final = 500
+MAX_RUNS_PER_IMPORT: Final = 500
 """A job's statistics can hold the durations of several such requests."""
 _MAX_IMPORT_BYTES: Final = 200_000
 """Every store accepts records of 350 kB."""
 
 
-def requests(executions: Iterable[Execution]) -> Iterator[ImportedRuns]:
+def split_import_requests(executions: Iterable[Execution]) -> Iterator[ImportedRuns]:
     """Yield the requests that count these executions of one job, in the order in which to store them. An execution
     whose output came in parts appears several times, and counts once."""
     batch: list[Execution] = []
@@ -133,7 +134,7 @@ def requests(executions: Iterable[Execution]) -> Iterator[ImportedRuns]:
     for execution in sorted({execution.key: execution for execution in executions}.values(), key=_import_position):
         run = _strip_for_statistics(execution)
         length = len(msgspec.json.encode(run))
-        if batch and (len(batch) == AT_ONCE or size + length > _MAX_IMPORT_BYTES):
+        if batch and (len(batch) == MAX_RUNS_PER_IMPORT or size + length > _MAX_IMPORT_BYTES):
             yield ImportedRuns(tuple(batch))
             batch = []
             size = 0
@@ -160,22 +161,24 @@ def _strip_for_statistics(execution: Execution) -> Execution:
     )
 
 
-def count_imported(board: Board, step: Step) -> None:
+def count_imported(scheduler: SchedulerState, step: Step) -> None:
     """Add the waiting imported runs to their jobs' statistics, while the step has room."""
-    for name in list(board.countable()):
-        if not step.room(2):
+    for name in list(scheduler.jobs_ready_for_import()):
+        if not step.has_room(2):
             return
-        runs = board.imported.pop(name).executions
-        step.done.add(("imported", name))
-        if name in board.jobs:
-            step.set_state(board.states, name, _count_new_runs(board.state(name), runs, board.folded_of(name)))
+        runs = scheduler.imported_runs.pop(name).executions
+        step.handled_requests.add(("imported", name))
+        if name in scheduler.jobs:
+            step.set_state(
+                scheduler.states, name, _count_new_runs(scheduler.state(name), runs, scheduler.digest_position(name))
+            )
 
 
-def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: Folded) -> JobState:
+def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: DigestPosition) -> JobState:
     """Return the job's state with the runs counted that come after the last imported one."""
     new = [run for run in runs if _import_position(run) > state.imported]
     for run in new:
-        state = counted(state, run, digested)
+        state = count_execution(state, run, digested)
     if not new:
         return state
     newest = max(new, key=lambda run: run.group)

@@ -33,16 +33,16 @@ class Schedule(Protocol):
         ...
 
     @property
-    def arithmetic(self) -> bool:
+    def has_fast_count(self) -> bool:
         """Whether ``count`` is computed by arithmetic. Otherwise it steps through the fires, which can be slow."""
         ...
 
-    def sources(self, fire: TimeNs) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         """Return the basic schedules behind the fire at ``fire``. The first one is the one to show."""
         ...
 
 
-class Source(msgspec.Struct, frozen=True, gc=False):
+class FireSource(msgspec.Struct, frozen=True, gc=False):
     """The basic schedule that causes a fire, and the fire's ``time`` before any `ShiftedSchedule` delays it."""
 
     schedule: Schedule
@@ -51,7 +51,7 @@ class Source(msgspec.Struct, frozen=True, gc=False):
     """Environment variables for the run."""
 
 
-class Atom(msgspec.Struct, frozen=True, gc=False):
+class BasicSchedule(msgspec.Struct, frozen=True, gc=False):
     """Base class of basic schedules, which do not combine others."""
 
     @property
@@ -59,14 +59,14 @@ class Atom(msgspec.Struct, frozen=True, gc=False):
         return None
 
     @property
-    def arithmetic(self) -> bool:
+    def has_fast_count(self) -> bool:
         return True
 
-    def sources(self: Schedule, fire: TimeNs) -> Sequence[Source]:
-        return (Source(self, fire),)
+    def sources(self: Schedule, fire: TimeNs) -> Sequence[FireSource]:
+        return (FireSource(self, fire),)
 
 
-def upcoming(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs]:
+def upcoming_fires(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs]:
     """Return the first ``count`` fires after ``after``; fewer if the schedule ends."""
     fires: list[TimeNs] = []
     while len(fires) < count and (fire := schedule.next(after)) is not None:
@@ -77,18 +77,18 @@ def upcoming(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs]:
 
 def env_at(schedule: Schedule, fire: TimeNs) -> dict[str, str]:
     """Return the environment variables that a fire gives to its run. If several schedules fire, the last one wins."""
-    if isinstance(schedule, Atom):
+    if isinstance(schedule, BasicSchedule):
         return {}
     return {name: value for source in schedule.sources(fire) for name, value in source.env.items()}
 
 
 # ---- Simple schedules: at an interval, once, or never.
 
-END: Final = LAST_SECOND * SECOND
+END_OF_SCHEDULES_NS: Final = LAST_SECOND * SECOND
 """No fire is at or after this time."""
 
 
-class Every(Atom, frozen=True, gc=False):
+class IntervalSchedule(BasicSchedule, frozen=True, gc=False):
     """Fires at multiples of ``interval`` since the epoch, so the times are the same on every server."""
 
     interval: DurationNs
@@ -96,22 +96,22 @@ class Every(Atom, frozen=True, gc=False):
 
     def next(self, after: TimeNs) -> TimeNs | None:
         fire = (after // self.interval + 1) * self.interval
-        return fire if fire < END else None
+        return fire if fire < END_OF_SCHEDULES_NS else None
 
     def count(self, after: TimeNs, until: TimeNs) -> int:
-        return max(0, min(until, END - 1) // self.interval - after // self.interval)
+        return max(0, min(until, END_OF_SCHEDULES_NS - 1) // self.interval - after // self.interval)
 
 
-class Once(Atom, frozen=True, gc=False):
+class OneTimeSchedule(BasicSchedule, frozen=True, gc=False):
     """Fires once, at the time ``at``."""
 
     at: TimeNs
-    late: DurationNs | None
+    max_lateness: DurationNs | None
     zone: Zone
 
     @property
     def grace(self) -> DurationNs | None:
-        return self.late
+        return self.max_lateness
 
     def next(self, after: TimeNs) -> TimeNs | None:
         return self.at if after < self.at else None
@@ -120,7 +120,7 @@ class Once(Atom, frozen=True, gc=False):
         return int(after < self.at <= until)
 
 
-class Never(Atom, frozen=True, gc=False):
+class ManualSchedule(BasicSchedule, frozen=True, gc=False):
     """Never fires: the job only runs when triggered."""
 
     zone: Zone
@@ -135,7 +135,7 @@ class Never(Atom, frozen=True, gc=False):
 # ---- Schedules that combine or shift others.
 
 
-class Shifted(msgspec.Struct, frozen=True):
+class ShiftedSchedule(msgspec.Struct, frozen=True):
     """Delays each fire of ``schedule`` by ``shift``."""
 
     schedule: Schedule
@@ -150,31 +150,31 @@ class Shifted(msgspec.Struct, frozen=True):
         return self.schedule.grace
 
     @property
-    def arithmetic(self) -> bool:
-        return self.schedule.arithmetic
+    def has_fast_count(self) -> bool:
+        return self.schedule.has_fast_count
 
     def next(self, after: TimeNs) -> TimeNs | None:
         fire = self.schedule.next(after - self.shift)
-        return None if fire is None or fire + self.shift >= END else fire + self.shift
+        return None if fire is None or fire + self.shift >= END_OF_SCHEDULES_NS else fire + self.shift
 
     def count(self, after: TimeNs, until: TimeNs) -> int:
-        return self.schedule.count(after - self.shift, min(until, END - 1) - self.shift)
+        return self.schedule.count(after - self.shift, min(until, END_OF_SCHEDULES_NS - 1) - self.shift)
 
-    def sources(self, fire: TimeNs) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         return self.schedule.sources(fire - self.shift)
 
 
-class Part(msgspec.Struct, frozen=True):
+class SchedulePart(msgspec.Struct, frozen=True):
     """One of several schedules, and the environment variables for its runs."""
 
     schedule: Schedule
     env: Mapping[str, str] = {}
 
 
-class Several(msgspec.Struct, frozen=True):
+class CombinedSchedule(msgspec.Struct, frozen=True):
     """Fires whenever one of its parts does. Fires at the same time count as one. There is at least one part."""
 
-    parts: tuple[Part, ...]
+    parts: tuple[SchedulePart, ...]
 
     @property
     def zone(self) -> Zone:
@@ -185,8 +185,8 @@ class Several(msgspec.Struct, frozen=True):
         return self.parts[0].schedule.grace
 
     @property
-    def arithmetic(self) -> bool:
-        return len(self.parts) == 1 and self.parts[0].schedule.arithmetic
+    def has_fast_count(self) -> bool:
+        return len(self.parts) == 1 and self.parts[0].schedule.has_fast_count
 
     def next(self, after: TimeNs) -> TimeNs | None:
         return min((fire for part in self.parts if (fire := part.schedule.next(after)) is not None), default=None)
@@ -199,7 +199,7 @@ class Several(msgspec.Struct, frozen=True):
             total, after = total + 1, fire
         return total
 
-    def sources(self, fire: TimeNs) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         return [
             msgspec.structs.replace(source, env={**source.env, **part.env})
             for part in self.parts

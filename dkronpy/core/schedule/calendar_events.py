@@ -14,20 +14,20 @@ import msgspec
 
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.ical_text import (
-    Component,
-    FileZones,
-    Property,
-    duration_seconds,
+    IcalComponent,
+    IcalProperty,
+    IcalZoneResolver,
     parse_components,
-    unescaped,
+    parse_iso_duration,
+    unescape_text,
 )
-from dkronpy.core.schedule.icalendar import Moment, combined_rule, parse_moment, with_dates
-from dkronpy.core.schedule.recurrence import MAX_LEAPS, Rule, ShiftedRule
-from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, Spans, fixed_spans
-from dkronpy.core.schedule.zones import DAY, LAST_SECOND, Zone
+from dkronpy.core.schedule.icalendar import IcalTime, combine_rules, parse_ical_time, with_dates
+from dkronpy.core.schedule.recurrence import MAX_SEARCH_STEPS, IcalSchedule, ShiftedIcalSchedule
+from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, TimeSpans, fixed_spans
+from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone
 from dkronpy.core.values.units import SECOND
 
-MAX_RECURRING: Final = 500
+MAX_RECURRING_EVENTS: Final = 500
 """Recurring events are limited because each is checked for every scheduled run. One-off events share one look-up."""
 
 
@@ -38,20 +38,20 @@ class CalendarEvent(msgspec.Struct, frozen=True):
     spans: tuple[FixedSpans | RecurringSpans, ...]
 
 
-class Events(msgspec.Struct, frozen=True):
+class CalendarEvents(msgspec.Struct, frozen=True):
     """The events of a file that cover any time, and the number of all-day events that are ignored as free time."""
 
-    covering: tuple[CalendarEvent, ...]
+    active: tuple[CalendarEvent, ...]
     free_days: int
 
-    def spans(self) -> list[Spans]:
+    def spans(self) -> list[TimeSpans]:
         """Return what all events cover, in as few parts as possible."""
-        spans = [span for event in self.covering for span in event.spans]
+        spans = [span for event in self.active for span in event.spans]
         fixed = fixed_spans(pair for span in spans if isinstance(span, FixedSpans) for pair in span.ranges)
         return [fixed, *(span for span in spans if isinstance(span, RecurringSpans))]
 
 
-def parse_events(text: str, zone: Zone, *, explicit: bool = True) -> Events:
+def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> CalendarEvents:
     """Return the events of a file. ``zone`` applies to whole days and to times without a zone. Unless
     ``zone_is_explicit``, the file's X-WR-TIMEZONE takes precedence for such times.
 
@@ -59,10 +59,10 @@ def parse_events(text: str, zone: Zone, *, explicit: bool = True) -> Events:
     would otherwise cover nothing, because files of public holidays consist of them. Raises ScheduleError."""
     root = parse_components(text)
     parents = list(_event_containers(root))
-    zones = FileZones(part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
+    zones = IcalZoneResolver(part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
     events = [(parent, part) for parent in parents for part in parent.components if part.name == "VEVENT"]
     entries = [
-        _VEvent(number, part, zones, zone, "" if explicit else parent.value("X-WR-TIMEZONE"))
+        _VEvent(number, part, zones, zone, "" if zone_is_explicit else parent.value("X-WR-TIMEZONE"))
         for number, (parent, part) in enumerate(events, 1)
     ]
     if not entries:
@@ -75,10 +75,12 @@ def parse_events(text: str, zone: Zone, *, explicit: bool = True) -> Events:
     active = [entry for entry in entries if not entry.cancelled]
     free_days = [entry for entry in active if entry.free and entry.whole_days]
     covering = _build_events((entry for entry in active if not entry.free), overrides)
-    return Events(covering, len(free_days)) if covering else Events(_build_events(free_days, overrides), 0)
+    return (
+        CalendarEvents(covering, len(free_days)) if covering else CalendarEvents(_build_events(free_days, overrides), 0)
+    )
 
 
-def _event_containers(component: Component) -> Iterator[Component]:
+def _event_containers(component: IcalComponent) -> Iterator[IcalComponent]:
     """Yield the component and all its descendants, except events and their content."""
     yield component
     for part in component.components:
@@ -91,7 +93,7 @@ def _latest_revisions(entries: list[_VEvent]) -> list[_VEvent]:
     newest: defaultdict[tuple[str, str], int] = defaultdict(int)
     for entry in entries:
         # An event that excludes a date also replaces earlier changes to that occurrence.
-        texts = [text for line in entry.part.all("EXDATE") for text in line.value.split(",")]
+        texts = [text for line in entry.part.get_all("EXDATE") for text in line.value.split(",")]
         for text in (entry.replaces, *texts):
             newest[entry.uid, text] = max(newest[entry.uid, text], entry.revision)
     return [entry for entry in entries if not entry.uid or entry.revision == newest[entry.uid, entry.replaces]]
@@ -108,8 +110,8 @@ def _build_events(entries: Iterable[_VEvent], overrides: Mapping[str, list[_VEve
             location = f"line {entry.part.line}" + (f", {entry.summary[:60]!r}" if entry.summary else "")
             raise ScheduleError(f"event {entry.number}: {error} ({location})", "icalendar") from error
         recurring += any(isinstance(span, RecurringSpans) for span in spans)
-        if recurring > MAX_RECURRING:
-            raise ScheduleError(f"more than {MAX_RECURRING} recurring events: remove some", "icalendar")
+        if recurring > MAX_RECURRING_EVENTS:
+            raise ScheduleError(f"more than {MAX_RECURRING_EVENTS} recurring events: remove some", "icalendar")
         if spans:
             events.append(CalendarEvent(entry.summary, spans))
     return tuple(events)
@@ -118,13 +120,13 @@ def _build_events(entries: Iterable[_VEvent], overrides: Mapping[str, list[_VEve
 class _VEvent:
     """A VEVENT, which is an event or an override of one of its occurrences. Related entries share a UID."""
 
-    def __init__(self, number: int, part: Component, zones: FileZones, zone: Zone, floating: str) -> None:
+    def __init__(self, number: int, part: IcalComponent, zones: IcalZoneResolver, zone: Zone, floating: str) -> None:
         self.number: Final = number
         self.part: Final = part
-        self.summary: Final = unescaped(part.value("SUMMARY"))
+        self.summary: Final = unescape_text(part.value("SUMMARY"))
         self.uid: Final = part.value("UID")
         self.replaces: Final = part.value("RECURRENCE-ID") if self.uid else ""
-        self.applies_to_future: Final = any(line.parameter("RANGE") for line in part.all("RECURRENCE-ID"))
+        self.applies_to_future: Final = any(line.parameter("RANGE") for line in part.get_all("RECURRENCE-ID"))
         """Whether the override also applies to all later occurrences."""
         revision = part.value("SEQUENCE")
         self.revision: Final = int(revision) if re.fullmatch(r"\d{1,9}", revision, re.ASCII) else 0
@@ -139,7 +141,7 @@ class _VEvent:
     def spans(self, overrides: Iterable[_VEvent]) -> tuple[FixedSpans | RecurringSpans, ...]:
         """Return what the event covers, without the occurrences that ``overrides`` replace."""
         start, length = self.start(), self.length()
-        zone = start.where or self._zone
+        zone = start.zone or self._zone
         replaced = [
             (_occurrence_time(moment, start, zone), override)
             for override in overrides
@@ -148,17 +150,19 @@ class _VEvent:
         ]
         removed = [_occurrence_time(moment, start, zone) for moment in self._moments("EXDATE")]
         rule = with_dates(self._rule(start, zone), (), [*removed, *(moment for moment, _ in replaced)])
-        dates = [(start.on(zone), length)]
-        dates += [(moment.on(zone), own_length or length) for moment, own_length in self._dates(zone)]
-        series: list[tuple[Rule, _EventLength]] = []
-        range_overrides = [(moment.on(zone), override) for moment, override in replaced if override.applies_to_future]
+        dates = [(start.to_local(zone), length)]
+        dates += [(moment.to_local(zone), own_length or length) for moment, own_length in self._dates(zone)]
+        series: list[tuple[IcalSchedule, _EventLength]] = []
+        range_overrides = [
+            (moment.to_local(zone), override) for moment, override in replaced if override.applies_to_future
+        ]
         # An override of "this and all future" occurrences splits the series. Cut the rule at each, the latest first.
         for since, override in sorted(range_overrides, key=itemgetter(0), reverse=True):
-            if override._rules() or override.part.all("RDATE"):  # The override brings its own dates.
+            if override._rules() or override.part.get_all("RDATE"):  # The override brings its own dates.
                 dates = [(local, duration) for local, duration in dates if local < since]
             elif not override.cancelled:
-                shift = override.start().on(zone) - since
-                shifted = ShiftedRule(**msgspec.structs.asdict(rule), since=since, shift=shift)
+                shift = override.start().to_local(zone) - since
+                shifted = ShiftedIcalSchedule(**msgspec.structs.asdict(rule), since=since, shift=shift)
                 series.append((shifted, override.length()))
             truncated = tuple(msgspec.structs.replace(each, until=min(each.until, since - 1)) for each in rule.rules)
             rule = msgspec.structs.replace(rule, rules=truncated)
@@ -166,7 +170,7 @@ class _VEvent:
         one_off = fixed_spans(
             (begin * SECOND, end * SECOND)
             for local, duration in dates
-            if local not in rule.removed and local // DAY not in rule.removed_days
+            if local not in rule.removed and local // DAY_SECONDS not in rule.removed_days
             if (begin := zone.to_utc(local)) < (end := duration.end(local, zone))
         )
         recurring = [
@@ -176,7 +180,7 @@ class _VEvent:
         ]
         return (*((one_off,) if one_off.ranges else ()), *recurring)
 
-    def start(self) -> Moment:
+    def start(self) -> IcalTime:
         """Return when the event begins for the first time."""
         start = next(self._moments("DTSTART"), None)
         if start is None:
@@ -188,51 +192,51 @@ class _VEvent:
         start = self.start()
         duration = self.part.value("DURATION")
         if (end := next(self._moments("DTEND"), None)) is not None:
-            length = _length_between("DTEND", start, end, start.where or self._zone)
+            length = _length_between("DTEND", start, end, start.zone or self._zone)
         else:
             length = _parse_length("DURATION", duration) if duration else _EventLength(0, False)
-        return length if length.seconds or not start.whole_day else _EventLength(DAY, True)
+        return length if length.seconds or not start.whole_day else _EventLength(DAY_SECONDS, True)
 
-    def _rule(self, start: Moment, zone: Zone) -> Rule:
+    def _rule(self, start: IcalTime, zone: Zone) -> IcalSchedule:
         """Return when the event recurs by its rules."""
         rules = self._rules()
-        rule = combined_rule(rules, start.local, zone)
+        rule = combine_rules(rules, start.local, zone)
         # A search that finds nothing although a rule has no end date has hit the limit on its steps.
         if rules and rule.next_local(start.local) >= LAST_SECOND <= max(each.until for each in rule.rules):
-            raise ScheduleError(f"RRULE: nothing matches within {MAX_LEAPS:,} steps of {rules[0][:80]!r}")
+            raise ScheduleError(f"RRULE: nothing matches within {MAX_SEARCH_STEPS:,} steps of {rules[0][:80]!r}")
         return rule
 
     def _rules(self) -> list[str]:
         """Return the event's rules. An entry that replaces a single occurrence has none."""
-        lines = self.part.all("RRULE") if self.applies_to_future or not self.replaces else []
+        lines = self.part.get_all("RRULE") if self.applies_to_future or not self.replaces else []
         # Some programs write empty rules, or escape the commas.
         return [re.sub(r"[\\\s]", "", line.value) for line in lines if line.value]
 
-    def _moments(self, name: str) -> Iterator[Moment]:
+    def _moments(self, name: str) -> Iterator[IcalTime]:
         """Yield the times of a property."""
-        for line in self.part.all(name):
+        for line in self.part.get_all(name):
             for text in filter(None, line.value.split(",")):
                 yield self._moment(line, text)
 
-    def _moment(self, line: Property, text: str) -> Moment:
+    def _moment(self, line: IcalProperty, text: str) -> IcalTime:
         """Parse a time. Without a time zone it belongs to that of DTSTART."""
-        moment = parse_moment(line.name, text.strip(), any_year=True)
+        moment = parse_ical_time(line.name, text.strip(), any_year=True)
         name = line.parameter("TZID")
         if line.name == "DTSTART" and not moment.whole_day:
             name = name or self._floating_zone
-        if moment.where is not None or not name:
+        if moment.zone is not None or not name:
             return moment
         try:
-            return msgspec.structs.replace(moment, where=self._zones.find(name))
+            return msgspec.structs.replace(moment, zone=self._zones.find(name))
         except ScheduleError:
             # Days have no time zone in the standard, and midnight stands for a day here.
-            if moment.whole_day or (line.name in ("RECURRENCE-ID", "EXDATE") and moment.local % DAY == 0):
+            if moment.whole_day or (line.name in ("RECURRENCE-ID", "EXDATE") and moment.local % DAY_SECONDS == 0):
                 return moment
             raise
 
-    def _dates(self, zone: Zone) -> Iterator[tuple[Moment, _EventLength | None]]:
+    def _dates(self, zone: Zone) -> Iterator[tuple[IcalTime, _EventLength | None]]:
         """Yield the additional dates, and how long the event lasts then if that differs."""
-        for line in self.part.all("RDATE"):
+        for line in self.part.get_all("RDATE"):
             for text in filter(None, line.value.split(",")):
                 begin, period, end = text.partition("/")
                 moment = self._moment(line, begin)
@@ -257,27 +261,27 @@ class _EventLength(NamedTuple):
         return zone.to_utc(local) + self.seconds
 
 
-def _length_between(name: str, start: Moment, end: Moment, zone: Zone) -> _EventLength:
-    if by_clock := start.whole_day or end.whole_day or start.local < DAY:
+def _length_between(name: str, start: IcalTime, end: IcalTime, zone: Zone) -> _EventLength:
+    if by_clock := start.whole_day or end.whole_day or start.local < DAY_SECONDS:
         seconds = end.local - start.local
     else:
-        seconds = (end.where or zone).to_utc(end.local) - (start.where or zone).to_utc(start.local)
+        seconds = (end.zone or zone).to_utc(end.local) - (start.zone or zone).to_utc(start.local)
     if seconds < 0:
         raise ScheduleError(f"{name} is before {'its start' if name == 'RDATE' else 'DTSTART'}: correct one of them")
     return _EventLength(seconds, by_clock)
 
 
 def _parse_length(name: str, text: str) -> _EventLength:
-    seconds = duration_seconds(text.upper().removeprefix("+"))
+    seconds = parse_iso_duration(text.upper().removeprefix("+"))
     if seconds is None:
         raise ScheduleError(f"{name} {text[:40]!r} is invalid: write one such as P1D or PT2H30M")
     return _EventLength(min(seconds, LAST_SECOND), "T" not in text.upper())
 
 
-def _occurrence_time(moment: Moment, start: Moment, zone: Zone) -> Moment:
+def _occurrence_time(moment: IcalTime, start: IcalTime, zone: Zone) -> IcalTime:
     """Return the time that identifies an occurrence. For all-day events, some programs write midnight in an arbitrary
     zone instead of a date."""
     if not start.whole_day or moment.whole_day:
         return moment
-    local = moment.on(zone) if moment.local % DAY else moment.local
-    return Moment(local // DAY * DAY, None, True)
+    local = moment.to_local(zone) if moment.local % DAY_SECONDS else moment.local
+    return IcalTime(local // DAY_SECONDS * DAY_SECONDS, None, True)

@@ -12,54 +12,54 @@ import msgspec
 from croniter import croniter
 
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.local_clock import ClockSchedule, Times, bits, lowest
-from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL
+from dkronpy.core.schedule.local_clock import ClockSchedule, TimesOfDay, lowest_bit, set_bits
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL
 
 # ---- Parse one field of a cron expression into a bit mask of its values.
 
-LAST: Final = 0
+LAST_IN_MONTH: Final = 0
 """In `CronValues.nth`, this stands for the last such weekday of the month."""
 
 
-class Field(msgspec.Struct, frozen=True, gc=False):
+class CronField(msgspec.Struct, frozen=True, gc=False):
     """One field of a cron expression and its allowed values."""
 
     name: str
     low: int
     high: int
-    column: int
+    croniter_index: int
     modulus: int
     """How many values from ``low`` on a hashed item (``H``) can pick. It only picks days that every month has."""
     names: str = ""
     """The names of the values from ``low`` on, separated by spaces."""
 
 
-SECOND: Final = Field("second", 0, 59, 5, 60)
-MINUTE: Final = Field("minute", 0, 59, 0, 60)
-HOUR: Final = Field("hour", 0, 23, 1, 24)
-DAY_OF_MONTH: Final = Field("day of month", 1, 31, 2, 28)
-MONTH: Final = Field("month", 1, 12, 3, 12, "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC")
-WEEKDAY: Final = Field("day of week", 0, 7, 4, 7, "SUN MON TUE WED THU FRI SAT")
-FIELDS: Final = (SECOND, MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
+SECOND_FIELD: Final = CronField("second", 0, 59, 5, 60)
+MINUTE_FIELD: Final = CronField("minute", 0, 59, 0, 60)
+HOUR_FIELD: Final = CronField("hour", 0, 23, 1, 24)
+DAY_OF_MONTH_FIELD: Final = CronField("day of month", 1, 31, 2, 28)
+MONTH_FIELD: Final = CronField("month", 1, 12, 3, 12, "JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC")
+WEEKDAY_FIELD: Final = CronField("day of week", 0, 7, 4, 7, "SUN MON TUE WED THU FRI SAT")
+CRON_FIELDS: Final = (SECOND_FIELD, MINUTE_FIELD, HOUR_FIELD, DAY_OF_MONTH_FIELD, MONTH_FIELD, WEEKDAY_FIELD)
 
 _ITEM_PATTERN: Final = re.compile(r"(\*|\d{1,4}|[A-Z]{3})(?:-(\d{1,4}|[A-Z]{3}))?(?:/(\d{1,4}))?")
 _NTH_PATTERN: Final = re.compile(r"(\d|[A-Z]{3})#(\d)")
 _LAST_WEEKDAY_PATTERN: Final = re.compile(r"(\d)L|L(\d)")
 
 
-class Values(msgspec.Struct, frozen=True, gc=False):
+class CronValues(msgspec.Struct, frozen=True, gc=False):
     """The values of one field. Bit n of ``mask`` stands for n; Sunday is 0."""
 
     mask: int
-    star: bool
+    starts_with_star: bool
     """Whether the text starts with a star. Debian's rules for days and daylight saving time depend on it."""
-    last: bool = False
+    includes_last_day: bool = False
     nth: tuple[tuple[int, int], ...] = ()
     """For items such as ``1#2`` and ``5L``: pairs of a weekday and its occurrence in the month, from 1 to 5."""
 
 
 @functools.lru_cache(maxsize=4096)
-def expand(text: str, field: Field) -> Values:
+def expand_field(text: str, field: CronField) -> CronValues:
     """Parse a list of values, names, ranges and steps, ``*`` or ``?``, ``L``, ``5L``, ``1#2``.
 
     croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError.
@@ -67,40 +67,45 @@ def expand(text: str, field: Field) -> Values:
     mask, last, nth = 0, False, list[tuple[int, int]]()
     text = text.upper().replace("?", "*")
     for item in text.split(","):
-        if field is DAY_OF_MONTH and item == "L":
+        if field is DAY_OF_MONTH_FIELD and item == "L":
             last = True
-        elif field is WEEKDAY and (match := _NTH_PATTERN.fullmatch(item) or _LAST_WEEKDAY_PATTERN.fullmatch(item)):
-            weekday, number = value_of(field, match[1] or match[2]) % 7, LAST if "L" in item[:2] else int(item[-1])
+        elif field is WEEKDAY_FIELD and (
+            match := _NTH_PATTERN.fullmatch(item) or _LAST_WEEKDAY_PATTERN.fullmatch(item)
+        ):
+            weekday, number = (
+                parse_field_value(field, match[1] or match[2]) % 7,
+                LAST_IN_MONTH if "L" in item[:2] else int(item[-1]),
+            )
             if number > 5 or "#0" in item:
-                raise fault(field, item, "a month has at most five of each weekday: write #1 to #5")
+                raise invalid_item_error(field, item, "a month has at most five of each weekday: write #1 to #5")
             nth.append((weekday, number))
         else:
             for value in _expand_with_croniter(field, _validate_item(field, item)):
-                mask |= 1 << (value % 7 if field is WEEKDAY else value)
-    return Values(mask, text.startswith("*"), last, tuple(sorted(set(nth))))
+                mask |= 1 << (value % 7 if field is WEEKDAY_FIELD else value)
+    return CronValues(mask, text.startswith("*"), last, tuple(sorted(set(nth))))
 
 
-def _validate_item(field: Field, item: str) -> str:
+def _validate_item(field: CronField, item: str) -> str:
     """Return an item in a form that croniter reads correctly. Raises ScheduleError if it is invalid."""
     match = _ITEM_PATTERN.fullmatch(item)
     if match is None or (match[1] == "*" and match[2]):
         if (short := _with_short_names(field, item)) != item:
-            expand(short, field)  # This raises if there is another problem.
+            expand_field(short, field)  # This raises if there is another problem.
             raise ScheduleError(f"{field.name} {item!r}: write {short}")
-        raise fault(field, item, _explain_invalid(item))
+        raise invalid_item_error(field, item, _explain_invalid(item))
     start, end, step = match.groups()
-    size = 7 if field is WEEKDAY else field.high - field.low + 1
+    size = 7 if field is WEEKDAY_FIELD else field.high - field.low + 1
     if step and not 1 <= int(step) <= size:
-        unit = {SECOND: "s", MINUTE: "m", HOUR: "h", DAY_OF_MONTH: "d"}.get(field)
+        unit = {SECOND_FIELD: "s", MINUTE_FIELD: "m", HOUR_FIELD: "h", DAY_OF_MONTH_FIELD: "d"}.get(field)
         interval = f", or the whole schedule @every {step}{unit}" if unit and int(step) and start == "*" else ""
-        raise fault(field, item, f"the step must be from 1 to {size}{interval}")
+        raise invalid_item_error(field, item, f"the step must be from 1 to {size}{interval}")
     if end is None:
-        return item if start == "*" else item.replace(start, str(value_of(field, start)), 1)
-    low, high = value_of(field, start), value_of(field, end)
-    if field is WEEKDAY and end == "SUN" and low:
+        return item if start == "*" else item.replace(start, str(parse_field_value(field, start)), 1)
+    low, high = parse_field_value(field, start), parse_field_value(field, end)
+    if field is WEEKDAY_FIELD and end == "SUN" and low:
         high = 7  # FRI-SUN
     if low > high:
-        if field is DAY_OF_MONTH and step:
+        if field is DAY_OF_MONTH_FIELD and step:
             problem = "write the days as a list, as months differ in length"
         else:
             problem = f"write {_split_reversed_range(field, low, high, int(step or 1), named=start.isalpha())}"
@@ -109,7 +114,7 @@ def _validate_item(field: Field, item: str) -> str:
     return str(low) if low == high else f"{low}-{high}" + (f"/{step}" if step else "")
 
 
-def _with_short_names(field: Field, item: str) -> str:
+def _with_short_names(field: CronField, item: str) -> str:
     """Replace names such as MONDAY or MO with those that the field knows."""
 
     def short(word: re.Match[str]) -> str:
@@ -119,17 +124,17 @@ def _with_short_names(field: Field, item: str) -> str:
     return re.sub(r"[A-Z]{2,}", short, item)
 
 
-def _split_reversed_range(field: Field, low: int, high: int, step: int, *, named: bool) -> str:
+def _split_reversed_range(field: CronField, low: int, high: int, step: int, *, named: bool) -> str:
     """Write a reversed range such as 22-6 or FRI-MON as two, with the same values."""
-    if field is WEEKDAY and 7 in (low, high or 7):  # Sunday is 0 at the start of a range, and 7 at its end
+    if field is WEEKDAY_FIELD and 7 in (low, high or 7):  # Sunday is 0 at the start of a range, and 7 at its end
         return _format_values(field, range(low % 7, (high or 7) + 1, step), named=named)
-    bottom, top = (1, 7) if field is WEEKDAY else (field.low, field.high)
+    bottom, top = (1, 7) if field is WEEKDAY_FIELD else (field.low, field.high)
     before = range(low, top + 1, step)
     after = range(before[-1] + step - top - 1 + bottom, high + 1, step)
     return ",".join(_format_values(field, part, named=named) for part in (before, after) if part)
 
 
-def _format_values(field: Field, values: range, *, named: bool) -> str:
+def _format_values(field: CronField, values: range, *, named: bool) -> str:
     """Write values as a range or a list."""
     names = field.names.split()
     labels = [names[(value - field.low) % len(names)] if named else str(value) for value in values]
@@ -138,23 +143,25 @@ def _format_values(field: Field, values: range, *, named: bool) -> str:
     return f"{labels[0]}-{labels[-1]}" + (f"/{values.step}" if values.step > 1 else "")
 
 
-def _expand_with_croniter(field: Field, item: str) -> list[int]:
+def _expand_with_croniter(field: CronField, item: str) -> list[int]:
     """Return the values of a valid item."""
-    columns = ["*"] * len(FIELDS)
-    columns[field.column] = item
-    values = croniter.expand(" ".join(columns))[0][field.column]
+    columns = ["*"] * len(CRON_FIELDS)
+    columns[field.croniter_index] = item
+    values = croniter.expand(" ".join(columns))[0][field.croniter_index]
     return list(range(field.low, field.high + 1)) if values == ["*"] else [int(value) for value in values]
 
 
-def value_of(field: Field, text: str) -> int:
+def parse_field_value(field: CronField, text: str) -> int:
     """Return the number for a value or name. Raises ScheduleError if the field does not allow it."""
     names = field.names.split()
     if text in names:
         return names.index(text) + field.low
     if not text.isdecimal():
-        raise fault(field, text, _explain_invalid(text))
+        raise invalid_item_error(field, text, _explain_invalid(text))
     if not field.low <= int(text) <= field.high:
-        raise fault(field, text, "midnight is 0" if field is HOUR and text == "24" else "it is out of range")
+        raise invalid_item_error(
+            field, text, "midnight is 0" if field is HOUR_FIELD and text == "24" else "it is out of range"
+        )
     return int(text)
 
 
@@ -168,13 +175,13 @@ def _explain_invalid(item: str) -> str:
     return "it is invalid"
 
 
-def fault(field: Field, item: str, problem: str) -> ScheduleError:
+def invalid_item_error(field: CronField, item: str, problem: str) -> ScheduleError:
     allowed = f"{field.low}-{field.high}"
     if field.names:
         allowed += f" or {field.names[:3]}-{field.names[-3:]}"
-    if field is WEEKDAY:
+    if field is WEEKDAY_FIELD:
         allowed += " (0 and 7 are Sunday), 5L for the last Friday, 1#2 for the second Monday"
-    if field is DAY_OF_MONTH:
+    if field is DAY_OF_MONTH_FIELD:
         allowed += ", L for the last day"
     return ScheduleError(f"{field.name} {item!r}: {problem}. Allowed: {allowed}, and * , - /")
 
@@ -198,40 +205,40 @@ _MONTH_SHAPES: Final = bytes(
 """The shape of each month: 4 · first weekday (Sunday is 0) + length - 28."""
 
 
-class Days(msgspec.Struct, frozen=True, gc=False):
+class CronDays(msgspec.Struct, frozen=True, gc=False):
     """A set of days. Days are counted since the epoch."""
 
     months: bytes
     """1 for each month that has days in the set, else 0."""
-    shapes: tuple[int, ...]
+    day_masks: tuple[int, ...]
     """For each shape a mask, in which bit d stands for day d."""
-    every: bool
+    has_every_day: bool
     """Whether the set has all days."""
 
     def next(self, day: int) -> int:
         """Return the first day of the set at or after ``day``; the first day after the 400 years if there is none."""
-        if self.every:
+        if self.has_every_day:
             return day
         start = date.fromordinal(day + EPOCH_ORDINAL)
         month = _month_index(start)
         if self.months[month]:
-            days = self.shapes[_MONTH_SHAPES[month]] >> start.day
+            days = self.day_masks[_MONTH_SHAPES[month]] >> start.day
             if days:
-                return day + lowest(days)
+                return day + lowest_bit(days)
         month = self.months.find(1, month + 1)
         if month < 0:
             return _FIRST_DAYS[-1]
-        return _FIRST_DAYS[month] + lowest(self.shapes[_MONTH_SHAPES[month]]) - 1
+        return _FIRST_DAYS[month] + lowest_bit(self.day_masks[_MONTH_SHAPES[month]]) - 1
 
     def count(self, first: int, end: int) -> int:
         """Return how many days of the set are in [first, end)."""
-        if self.every:
+        if self.has_every_day:
             return end - first
         month, total = _month_index(date.fromordinal(first + EPOCH_ORDINAL)), 0
         while first < end:
             after = _FIRST_DAYS[month + 1]
             if self.months[month]:
-                days = self.shapes[_MONTH_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
+                days = self.day_masks[_MONTH_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
                 total += (days & ((1 << min(after, end) - first) - 1)).bit_count()
             first, month = after, month + 1
         return total
@@ -242,7 +249,7 @@ def _month_index(day: date) -> int:
 
 
 @functools.lru_cache(maxsize=4096)
-def matching_days(day: Values, month: Values, weekday: Values) -> Days | None:
+def matching_days(day: CronValues, month: CronValues, weekday: CronValues) -> CronDays | None:
     """Return the days that match the three fields; None if there are none.
 
     As in Debian's cron, a day must match both day fields if one of them starts with a star, such as ``*/2``; otherwise
@@ -251,14 +258,16 @@ def matching_days(day: Values, month: Values, weekday: Values) -> Days | None:
     shapes: list[int] = []
     for first in range(7):
         for length in range(28, 32):
-            in_month = day.mask & ((2 << length) - 1) | (day.last << length)
+            in_month = day.mask & ((2 << length) - 1) | (day.includes_last_day << length)
             in_week = _weekday_mask(weekday, first, length)
-            shapes.append(in_month & in_week if day.star or weekday.star else in_month | in_week)
+            shapes.append(
+                in_month & in_week if day.starts_with_star or weekday.starts_with_star else in_month | in_week
+            )
     months = _month_table(month.mask, bytes(map(bool, shapes)))
     if 1 not in months:
         return None
     has_all_days = all(shape == (2 << (index % 4 + 28)) - 2 for index, shape in enumerate(shapes))
-    return Days(months, tuple(shapes), every=has_all_days and 0 not in months)
+    return CronDays(months, tuple(shapes), has_every_day=has_all_days and 0 not in months)
 
 
 @functools.lru_cache(maxsize=4096)
@@ -266,12 +275,12 @@ def _month_table(month_mask: int, shapes: bytes) -> bytes:
     """Return the table of the months that are in ``month_mask`` and whose shape is 1 in ``shapes``. It is cached so
     that schedules share the memory."""
     table = bytearray(len(_MONTH_SHAPES))
-    for number in bits(month_mask):
+    for number in set_bits(month_mask):
         table[number - 1 :: 12] = _MONTH_SHAPES[number - 1 :: 12].translate(shapes.ljust(256))
     return bytes(table)
 
 
-def _weekday_mask(weekday: Values, first: int, length: int) -> int:
+def _weekday_mask(weekday: CronValues, first: int, length: int) -> int:
     """Return the mask of matching days in a month of ``length`` days that begins with the weekday ``first``."""
     mask = 0
     for number in range(7):
@@ -289,28 +298,28 @@ def _weekday_mask(weekday: Values, first: int, length: int) -> int:
 # When clocks change, a schedule whose minute or hour field starts with a star follows elapsed time (`local_clock.py`).
 
 
-class Cron(ClockSchedule, frozen=True, gc=False):
+class CronSchedule(ClockSchedule, frozen=True, gc=False):
     """A cron expression in a time zone."""
 
-    days: Days
-    times: Times
+    days: CronDays
+    times: TimesOfDay
 
     def next_local(self, local: int) -> int:
-        day, time = divmod(local, DAY)
+        day, time = divmod(local, DAY_SECONDS)
         matching = self.days.next(day)
         if matching == day:
             time_of_day = self.times.next(time)
             if time_of_day >= 0:
-                return day * DAY + time_of_day
+                return day * DAY_SECONDS + time_of_day
             matching = self.days.next(day + 1)
-        return matching * DAY + self.times.next(0)
+        return matching * DAY_SECONDS + self.times.next(0)
 
     def count_local(self, first: int, end: int) -> int:
         if first >= end:
             return 0
-        first_day, first_time = divmod(first, DAY)
-        end_day, end_time = divmod(end, DAY)
-        total = self.days.count(first_day, end_day) * self.times.count(DAY)
+        first_day, first_time = divmod(first, DAY_SECONDS)
+        end_day, end_time = divmod(end, DAY_SECONDS)
+        total = self.days.count(first_day, end_day) * self.times.count(DAY_SECONDS)
         if first_time and self.days.next(first_day) == first_day:
             total -= self.times.count(first_time)
         if end_time and self.days.next(end_day) == end_day:

@@ -8,8 +8,8 @@ from typing import Final
 
 from cron_descriptor import ExpressionDescriptor, FormatError, MissingFieldError, Options
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule.parser import fields_of, interval_of
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.parser import parse_interval, resolve_cron_fields
 from dkronpy.core.schedule.zone_names import join_with_or
 from dkronpy.core.values.units import format_duration
 
@@ -37,7 +37,7 @@ _RULE_PART_TEMPLATES: Final = {
 }
 
 
-def describe(text: str, job: str = "", hash: Hash = Hash.INDEPENDENT) -> str:
+def describe_schedule(text: str, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT) -> str:
     """Describe a valid schedule, with the values that are derived from the job's name."""
     prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text.strip())
     rest = text.strip()[prefix.end() :] if prefix else text.strip()
@@ -45,12 +45,12 @@ def describe(text: str, job: str = "", hash: Hash = Hash.INDEPENDENT) -> str:
     return f"{description} ({prefix[1]})" if prefix else description
 
 
-def _describe_without_zone(text: str, job: str, hash: Hash) -> str:
+def _describe_without_zone(text: str, job: str, hash: HashMethod) -> str:
     name, *words = text.split(maxsplit=1)
     rest = " ".join(words)
     match name.lower():
         case "@every":
-            return f"Every {format_duration(interval_of(rest.strip()))}"
+            return f"Every {format_duration(parse_interval(rest.strip()))}"
         case "@at":
             return f"Once, at {rest.strip()}"
         case "@after":
@@ -58,7 +58,7 @@ def _describe_without_zone(text: str, job: str, hash: Hash) -> str:
         case "@manually":
             return "Only when triggered"
         case _:
-            fields = fields_of(text, job, hash)
+            fields = resolve_cron_fields(text, job, hash)
             return _describe_rules(text) if fields is None else _describe_cron(fields)
 
 

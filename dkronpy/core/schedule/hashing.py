@@ -11,27 +11,27 @@ import zlib
 from collections.abc import Sequence
 from typing import Final
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule.cron import FIELDS, WEEKDAY, Field, fault, value_of
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.cron import CRON_FIELDS, WEEKDAY_FIELD, CronField, invalid_item_error, parse_field_value
 from dkronpy.core.schedule.errors import ScheduleError
 
 _HASHED_ITEM_PATTERN: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
 _WEEKDAY_NAMES: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
 
 
-def draw(job: str, salt: str, size: int) -> int:
+def hash_in_range(job: str, salt: str, size: int) -> int:
     """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``salt``
     (at most 16 characters) are independent."""
     digest = hashlib.blake2b(_encode_name(job), digest_size=8, person=salt.encode()).digest()
     return int.from_bytes(digest, "big") % size
 
 
-def crc(job: str) -> int:
+def dsari_crc(job: str) -> int:
     """Return the checksum of a job's name from which dsari derives all hashed values."""
     return zlib.crc32(_encode_name(job))
 
 
-def earlier_weekday(schedule: str, job: str) -> str:
+def weekday_change_note(schedule: str, job: str) -> str:
     """Return a note if dsari ran a job on another day of the week with croniter 1.0.5 to 3.0.4, or "" if not.
 
     For these versions ``H`` was one of eight days, of which the first and the last are Sunday. ``schedule`` and ``job``
@@ -39,18 +39,18 @@ def earlier_weekday(schedule: str, job: str) -> str:
     words = ("H H * * H" if schedule.strip().lower() == "@weekly" else schedule).split()
     if len(words) not in (5, 6) or words[4].upper() != "H":
         return ""
-    hashed = crc(job) >> WEEKDAY.column
+    hashed = dsari_crc(job) >> WEEKDAY_FIELD.croniter_index
     old_day, new_day = hashed % 8 % 7, hashed % 7
     if old_day == new_day:
         return ""
-    words[4] = WEEKDAY.names.split()[old_day]
+    words[4] = WEEKDAY_FIELD.names.split()[old_day]
     return (
         f"with croniter 1.0.5 to 3.0.4 dsari ran it on {_WEEKDAY_NAMES[old_day]}; here, as with other versions, "
         f"it runs on {_WEEKDAY_NAMES[new_day]}: to keep {_WEEKDAY_NAMES[old_day]}, write {' '.join(words)}"
     )
 
 
-def resolve(texts: Sequence[str], job: str, hash: Hash) -> tuple[str, ...]:
+def resolve_hashed_fields(texts: Sequence[str], job: str, hash: HashMethod) -> tuple[str, ...]:
     """Replace the parts of the six fields (seconds first) that depend on the job with values.
 
     ``hash`` selects how ``H`` and ``R`` are derived. As in Dkron, ``~`` is the sum of the name's code points modulo 60,
@@ -58,39 +58,41 @@ def resolve(texts: Sequence[str], job: str, hash: Hash) -> tuple[str, ...]:
     """
     total = sum(map(ord, job))
     resolved: list[str] = []
-    for text, field in zip(texts, FIELDS, strict=True):
+    for text, field in zip(texts, CRON_FIELDS, strict=True):
         items = [_resolve_item(item, field, job, hash) for item in text.upper().split(",")]
         resolved.append(",".join(items).replace("~", str(total % field.modulus + field.low)))
     return tuple(resolved)
 
 
-def _resolve_item(item: str, field: Field, job: str, hash: Hash) -> str:
+def _resolve_item(item: str, field: CronField, job: str, hash: HashMethod) -> str:
     """Replace the ``H`` or ``R`` of an item with its value."""
     match = _HASHED_ITEM_PATTERN.fullmatch(item)
     if match is None:
         return item
     kind, first, last, step = match.groups()
-    size = field.modulus if field is WEEKDAY else field.high - field.low + 1
+    size = field.modulus if field is WEEKDAY_FIELD else field.high - field.low + 1
     if step and not 1 <= int(step) <= size:
-        raise fault(field, item, f"the step must be from 1 to {size}")
+        raise invalid_item_error(field, item, f"the step must be from 1 to {size}")
     low, high = field.low, field.low + size - 1
     if first:
-        start, end = value_of(field, first), value_of(field, last)
-        if field is WEEKDAY and last == "SUN" and start:
+        start, end = parse_field_value(field, first), parse_field_value(field, last)
+        if field is WEEKDAY_FIELD and last == "SUN" and start:
             end = 7  # FRI-SUN
         if start > end:
             fix = f"write {kind}({first}-{high}) or {kind}({low}-{last})" if not step else "it can't have a step"
             raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {fix}")
         low, high = start, end
-    if kind == "H" and hash is Hash.DSARI:
-        value = _dsari_value(field, crc(job) >> field.column, low, high, int(step or 0), ranged=first is not None)
+    if kind == "H" and hash is HashMethod.DSARI:
+        value = _dsari_value(
+            field, dsari_crc(job) >> field.croniter_index, low, high, int(step or 0), ranged=first is not None
+        )
     else:
         span = high - low + 1 if first else field.modulus
-        value = low + draw(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
+        value = low + hash_in_range(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
     return f"{value}-{max(value, high)}/{step}" if step else str(value)
 
 
-def _dsari_value(field: Field, hashed: int, low: int, high: int, step: int, *, ranged: bool) -> int:
+def _dsari_value(field: CronField, hashed: int, low: int, high: int, step: int, *, ranged: bool) -> int:
     """Return the value that dsari uses, with its quirks: all fields use the same bits, and ``H/n`` picks from one start
     value too many. ``ranged`` says whether the item has an explicit range, as in ``H(1-5)``."""
     if step:

@@ -13,9 +13,9 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.icalendar import combined_rule, parse_moment
-from dkronpy.core.schedule.zone_names import advice, windows_zone
-from dkronpy.core.schedule.zones import DAY, LAST_SECOND, Zone, zone
+from dkronpy.core.schedule.icalendar import combine_rules, parse_ical_time
+from dkronpy.core.schedule.zone_names import suggest_zone_name, windows_zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, LAST_SECOND, Zone, get_zone
 
 # ---- ISO 8601 durations.
 
@@ -24,18 +24,18 @@ _DURATION_PATTERN: Final = re.compile(
 )
 
 
-def duration_seconds(text: str) -> int | None:
+def parse_iso_duration(text: str) -> int | None:
     """Return the seconds of a duration such as ``P1DT12H``; None if it is invalid."""
     match = _DURATION_PATTERN.fullmatch(text)
     if match is None:
         return None
     weeks, days, hours, minutes, seconds = (int(number or 0) for number in match.groups())
-    return (weeks * 7 + days) * DAY + hours * 3600 + minutes * 60 + seconds
+    return (weeks * 7 + days) * DAY_SECONDS + hours * 3600 + minutes * 60 + seconds
 
 
 # ---- The text of iCalendar files (RFC 5545): components such as VEVENT, with their properties.
 
-MAX_DEPTH: Final = 20
+MAX_COMPONENT_DEPTH: Final = 20
 _LINE_END_PATTERN: Final = re.compile(r"\r\n?|\n")
 _PROPERTY_PATTERN: Final = re.compile(r'([^\s;:"]++)\s*+((?:;(?:"[^"]*+"|[^":])*+)?+):(.*+)', re.DOTALL)
 _TIME_PROPERTY_PATTERN: Final = re.compile(
@@ -56,7 +56,7 @@ _DEFAULT_LINES: Final = frozenset({"SEQUENCE:0", "STATUS:CONFIRMED", "TRANSP:OPA
 _ESCAPE_PATTERN: Final = re.compile(r"\\(.)")
 
 
-class Property(msgspec.Struct, frozen=True, gc=False):
+class IcalProperty(msgspec.Struct, frozen=True, gc=False):
     """One content line of a file. ``name`` is in upper case."""
 
     name: str
@@ -73,15 +73,15 @@ class Property(msgspec.Struct, frozen=True, gc=False):
         return ""
 
 
-class Component(msgspec.Struct):
+class IcalComponent(msgspec.Struct):
     """A block between BEGIN and END. ``line`` is the number of its first line."""
 
     name: str
     line: int
-    properties: dict[str, list[Property]] = {}
-    components: list[Component] = []
+    properties: dict[str, list[IcalProperty]] = {}
+    components: list[IcalComponent] = []
 
-    def all(self, name: str) -> Sequence[Property]:
+    def get_all(self, name: str) -> Sequence[IcalProperty]:
         """Return the properties with this name."""
         return self.properties.get(name, ())
 
@@ -90,16 +90,16 @@ class Component(msgspec.Struct):
         return properties[0].value if (properties := self.properties.get(name)) else ""
 
 
-def unescaped(value: str) -> str:
+def unescape_text(value: str) -> str:
     r"""Return the text that a value stands for: `\,` is a comma."""
     return _ESCAPE_PATTERN.sub(lambda match: " " if match[1] in "nN" else match[1], value)
 
 
-def parse_components(text: str) -> Component:
+def parse_components(text: str) -> IcalComponent:
     """Return a component that contains all others. Lines that are not properties are ignored.
 
     Raises ScheduleError if an event is not complete."""
-    root = Component("", 1)
+    root = IcalComponent("", 1)
     path = [root]
     for number, line in _unfold_lines(text):
         # Testing the first letter avoids trying the pattern for time properties on most lines.
@@ -109,9 +109,11 @@ def parse_components(text: str) -> Component:
             continue
         name, value = match[1].upper(), match[3].strip()
         if name == "BEGIN":
-            if len(path) > MAX_DEPTH:
-                raise ScheduleError(f"line {number}: components are nested deeper than {MAX_DEPTH}", "icalendar")
-            component = Component(value.upper(), number)
+            if len(path) > MAX_COMPONENT_DEPTH:
+                raise ScheduleError(
+                    f"line {number}: components are nested deeper than {MAX_COMPONENT_DEPTH}", "icalendar"
+                )
+            component = IcalComponent(value.upper(), number)
             path[-1].components.append(component)
             path.append(component)
         elif name == "END":
@@ -121,17 +123,17 @@ def parse_components(text: str) -> Component:
                 _check_complete(path[begin + 1 :])
                 del path[begin:]
         else:
-            path[-1].properties.setdefault(name, []).append(Property(name, match[2], value, line))
+            path[-1].properties.setdefault(name, []).append(IcalProperty(name, match[2], value, line))
     _check_complete(path)
     return root
 
 
-def shortened(text: str) -> str:
+def strip_nonessential(text: str) -> str:
     """Return the text without parts that don't affect the times of events, such as descriptions and alarms."""
     return "".join(f"{line}\n" for part in parse_components(text).components for line in _essential_lines(part))
 
 
-def _essential_lines(component: Component) -> Iterator[str]:
+def _essential_lines(component: IcalComponent) -> Iterator[str]:
     names = _ESSENTIAL_PROPERTIES.get(component.name, ())
     if names:
         yield f"BEGIN:{component.name}"
@@ -145,7 +147,7 @@ def _essential_lines(component: Component) -> Iterator[str]:
         yield f"END:{component.name}"
 
 
-def _check_complete(unclosed: list[Component]) -> None:
+def _check_complete(unclosed: list[IcalComponent]) -> None:
     for component in unclosed:
         if component.name == "VEVENT":
             raise ScheduleError(f"the BEGIN:VEVENT in line {component.line} has no END:VEVENT: add it", "icalendar")
@@ -168,18 +170,18 @@ def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
 
 # ---- The time zones of an iCalendar file. It can define its own ones, under any name (VTIMEZONE).
 
-MAX_CHANGES: Final = 2000
+MAX_OFFSET_CHANGES: Final = 2000
 """The limit for one zone. Two changes a year from 1970 to 2262 would be 586."""
 _OFFSET_PATTERN: Final = re.compile(r"([+-]?)([01]\d|2[0-3])([0-5]\d)([0-5]\d)?", re.ASCII)
 
 
-class FileZones:
+class IcalZoneResolver:
     """Finds the zones that a file names.
 
     Names such as ``Europe/Berlin`` mean the zone of the IANA database, also behind a prefix such as
     ``/mozilla.org/20050126_1/``. Any other name means what the file defines, else what it means in Windows."""
 
-    def __init__(self, definitions: Iterator[Component]) -> None:
+    def __init__(self, definitions: Iterator[IcalComponent]) -> None:
         self._definitions: Final = {_normalize_name(part.value("TZID")): part for part in definitions}
         self._cache: Final[dict[str, Zone]] = {}
 
@@ -194,24 +196,24 @@ class FileZones:
         path = name.split("/")
         for city in ("/".join(path[-3:]), "/".join(path[-2:])) if len(path) > 1 else ():
             try:
-                return zone(city)
+                return get_zone(city)
             except ScheduleError:
                 continue
         if name in self._definitions:
             return _parse_vtimezone(name, self._definitions[name])
         try:
-            return zone(windows_zone(name) or name)
+            return get_zone(windows_zone(name) or name)
         except ScheduleError:
             raise ScheduleError(
-                f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it: {advice(name[:64])}"
+                f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it: {suggest_zone_name(name[:64])}"
             ) from None
 
 
 def _normalize_name(name: str) -> str:
-    return unescaped(name.strip())
+    return unescape_text(name.strip())
 
 
-def _parse_vtimezone(name: str, definition: Component) -> Zone:
+def _parse_vtimezone(name: str, definition: IcalComponent) -> Zone:
     """Return the zone that a VTIMEZONE describes."""
     changes: dict[int, int] = {}
     old_offsets: dict[int, int] = {}
@@ -221,7 +223,7 @@ def _parse_vtimezone(name: str, definition: Component) -> Zone:
             for start in _transition_times(part, old):
                 changes[start - old] = new
                 old_offsets[start - old] = old
-                if len(changes) > MAX_CHANGES:
+                if len(changes) > MAX_OFFSET_CHANGES:
                     raise ScheduleError(f"the VTIMEZONE {name[:64]!r} changes its offset too often")
     if not changes:
         raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no STANDARD part: export the calendar again")
@@ -229,23 +231,23 @@ def _parse_vtimezone(name: str, definition: Component) -> Zone:
     return _build_zone(name, old_offsets[times[0]], [(time, changes[time]) for time in times])
 
 
-def _transition_times(part: Component, offset: int) -> Iterator[int]:
+def _transition_times(part: IcalComponent, offset: int) -> Iterator[int]:
     """Yield the times at which a STANDARD or DAYLIGHT part begins, in seconds on the previous local clock."""
-    start = parse_moment("DTSTART", part.value("DTSTART"), any_year=True).local
+    start = parse_ical_time("DTSTART", part.value("DTSTART"), any_year=True).local
     yield start
-    for line in part.all("RDATE"):
+    for line in part.get_all("RDATE"):
         for text in line.value.split(","):
-            yield parse_moment("RDATE", text, any_year=True).local
-    if rules := [line.value for line in part.all("RRULE")]:
-        rule = combined_rule(rules, start, _build_zone("", offset, []))
+            yield parse_ical_time("RDATE", text, any_year=True).local
+    if rules := [line.value for line in part.get_all("RRULE")]:
+        rule = combine_rules(rules, start, _build_zone("", offset, []))
         # The last change before 1970 determines the offset at that time.
-        time = rule.next_local(max(start, -400 * DAY))
+        time = rule.next_local(max(start, -400 * DAY_SECONDS))
         while time < LAST_SECOND:
             yield time
             time = rule.next_local(time + 1)
 
 
-def _parse_offset(name: str, part: Component, key: str) -> int:
+def _parse_offset(name: str, part: IcalComponent, key: str) -> int:
     match = _OFFSET_PATTERN.fullmatch(part.value(key))
     if match is None:
         raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no valid {key}: write one such as +0100")

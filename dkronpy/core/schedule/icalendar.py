@@ -13,17 +13,17 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule.cron import FIELDS
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.cron import CRON_FIELDS
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.hashing import crc, draw
-from dkronpy.core.schedule.local_clock import Times
-from dkronpy.core.schedule.recurrence import MAX_LEAPS, Frequency, Recurrence, Rule
-from dkronpy.core.schedule.years import DayParts, year_days
-from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND, Zone, zone
+from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range
+from dkronpy.core.schedule.local_clock import TimesOfDay
+from dkronpy.core.schedule.recurrence import MAX_SEARCH_STEPS, Frequency, IcalSchedule, Recurrence
+from dkronpy.core.schedule.years import DayParts, matching_year_days
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone, get_zone
 
-MAX_COUNT: Final = 10_000
-MAX_INTERVAL: Final = 10_000_000
+MAX_RRULE_COUNT: Final = 10_000
+MAX_RRULE_INTERVAL: Final = 10_000_000
 _DAYS_IN_400_YEARS: Final = 146_097
 """The calendar repeats after this many days."""
 _LINE_PATTERN: Final = re.compile(r"(DTSTART|RRULE|RDATE|EXDATE)((?:;[^:;]*)*):(.*)", re.ASCII | re.IGNORECASE)
@@ -48,16 +48,16 @@ _FORBIDDEN_FREQUENCIES: Final[dict[str, tuple[Frequency, ...]]] = {
 }
 
 
-class Moment(msgspec.Struct, frozen=True, gc=False):
+class IcalTime(msgspec.Struct, frozen=True, gc=False):
     """A date or time as written. ``local`` is in seconds on the clock of ``zone``, or of the schedule's zone."""
 
     local: int
-    where: Zone | None
+    zone: Zone | None
     whole_day: bool
 
-    def on(self, target_zone: Zone) -> int:
+    def to_local(self, target_zone: Zone) -> int:
         """Return this time in seconds on the clock of another zone."""
-        return self.local if self.where is None else target_zone.to_local(self.where.to_utc(self.local))
+        return self.local if self.zone is None else target_zone.to_local(self.zone.to_utc(self.local))
 
 
 def is_icalendar(text: str) -> bool:
@@ -66,13 +66,13 @@ def is_icalendar(text: str) -> bool:
 
 
 @functools.lru_cache(maxsize=4096)
-def parse_icalendar(text: str, timezone: Zone, job: str, hash: Hash) -> Rule:
+def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> IcalSchedule:
     """Parse lines, which can be folded and separated by any white space. ``timezone`` is for times without a time zone,
     unless DTSTART has one. Raises ScheduleError."""
-    starts: list[Moment] = []
+    starts: list[IcalTime] = []
     rules: list[str] = []
-    added: list[Moment] = []
-    removed: list[Moment] = []
+    added: list[IcalTime] = []
+    removed: list[IcalTime] = []
     for line in re.sub(r"\r?\n[ \t]", "", text).split():
         match = _LINE_PATTERN.fullmatch(line)
         if match is None:
@@ -84,49 +84,57 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: Hash) -> Rule:
             rules.append(value)
         else:
             line_zone = _parse_zone_parameter(name, parameters)
-            moments = [parse_moment(name, text, line_zone) for text in value.split(",")]
+            moments = [parse_ical_time(name, text, line_zone) for text in value.split(",")]
             {"DTSTART": starts, "RDATE": added, "EXDATE": removed}[name].extend(moments)
     if len(starts) > 1:
         raise ScheduleError("DTSTART is given more than once: keep one")
     if not rules and not added:
         raise ScheduleError("RRULE is missing: write one such as RRULE:FREQ=DAILY;BYHOUR=9, or dates with RDATE")
-    if starts and starts[0].where is not None:
-        timezone = starts[0].where
+    if starts and starts[0].zone is not None:
+        timezone = starts[0].zone
     if not rules:
         added += starts
-    rule = combined_rule(rules, starts[0].local if starts else anchor(job, hash), timezone, counted=bool(starts))
+    rule = combine_rules(
+        rules, starts[0].local if starts else default_start(job, hash), timezone, has_dtstart=bool(starts)
+    )
     rule = with_dates(rule, added, removed)
     if rule.next_local(0) >= LAST_SECOND:
-        raise ScheduleError(f"the schedule never fires: nothing matches within {MAX_LEAPS:,} steps of {text[:80]!r}")
+        raise ScheduleError(
+            f"the schedule never fires: nothing matches within {MAX_SEARCH_STEPS:,} steps of {text[:80]!r}"
+        )
     return rule
 
 
-def combined_rule(rules: Sequence[str], start: int, timezone: Zone, *, counted: bool = True) -> Rule:
+def combine_rules(rules: Sequence[str], start: int, timezone: Zone, *, has_dtstart: bool = True) -> IcalSchedule:
     """Return the union of the RRULEs from the local time ``start`` on. COUNT is only allowed with ``has_dtstart``.
     Raises ScheduleError."""
-    recurrences = [_parse_rrule(rule, start, timezone, has_dtstart=counted) for rule in rules]
+    recurrences = [_parse_rrule(rule, start, timezone, has_dtstart=has_dtstart) for rule in rules]
     real_time = bool(recurrences) and all(recurrence.frequency >= Frequency.HOURLY for recurrence in recurrences)
-    return Rule(real_time, timezone, tuple(recurrences))
+    return IcalSchedule(real_time, timezone, tuple(recurrences))
 
 
-def with_dates(rule: Rule, added: Iterable[Moment], removed: Sequence[Moment]) -> Rule:
+def with_dates(rule: IcalSchedule, added: Iterable[IcalTime], removed: Sequence[IcalTime]) -> IcalSchedule:
     """Return the rule with more dates, and without the removed ones. A removed day means all its times."""
     return msgspec.structs.replace(
         rule,
-        dates=tuple(sorted({moment.on(rule.zone) for moment in added})),
-        removed=frozenset(moment.on(rule.zone) for moment in removed if not moment.whole_day),
-        removed_days=frozenset(moment.local // DAY for moment in removed if moment.whole_day),
+        dates=tuple(sorted({moment.to_local(rule.zone) for moment in added})),
+        removed=frozenset(moment.to_local(rule.zone) for moment in removed if not moment.whole_day),
+        removed_days=frozenset(moment.local // DAY_SECONDS for moment in removed if moment.whole_day),
     )
 
 
-def anchor(job: str, hash: Hash) -> int:
+def default_start(job: str, hash: HashMethod) -> int:
     """Return the start of a rule without DTSTART: a second from 1970 to 1997, derived from the job's name.
 
     The time of day is that of the cron schedule ``H H H * * *``, or for jobs from dsari the name's checksum.
     """
-    second, minute, hour, day, month, _ = (draw(job, f"H {field.name}", field.modulus) for field in FIELDS)
-    days = date(1970 + draw(job, "H year", 28), month + 1, day + 1).toordinal() - EPOCH_ORDINAL
-    return days * DAY + (crc(job) % DAY if hash is Hash.DSARI else hour * 3600 + minute * 60 + second)
+    second, minute, hour, day, month, _ = (
+        hash_in_range(job, f"H {field.name}", field.modulus) for field in CRON_FIELDS
+    )
+    days = date(1970 + hash_in_range(job, "H year", 28), month + 1, day + 1).toordinal() - EPOCH_ORDINAL
+    return days * DAY_SECONDS + (
+        dsari_crc(job) % DAY_SECONDS if hash is HashMethod.DSARI else hour * 3600 + minute * 60 + second
+    )
 
 
 def _parse_zone_parameter(name: str, parameters: str) -> Zone | None:
@@ -135,13 +143,13 @@ def _parse_zone_parameter(name: str, parameters: str) -> Zone | None:
     for parameter in filter(None, parameters.split(";")):
         key, _, value = parameter.partition("=")
         if key.upper() == "TZID":
-            timezone = zone(value.strip('"'))
+            timezone = get_zone(value.strip('"'))
         elif (key.upper(), value.upper()) not in {("VALUE", "DATE"), ("VALUE", "DATE-TIME")}:
             raise ScheduleError(f"{name}: unknown parameter {parameter[:40]!r}: use TZID or VALUE=DATE")
     return timezone
 
 
-def parse_moment(name: str, text: str, timezone: Zone | None = None, *, any_year: bool = False) -> Moment:
+def parse_ical_time(name: str, text: str, timezone: Zone | None = None, *, any_year: bool = False) -> IcalTime:
     """Parse a value of the property ``name``. ``timezone`` is the zone of its clock, unless it is in UTC.
 
     Raises ScheduleError, also for times before 1970 or after 2262. With ``any_year`` they are allowed; late ones become
@@ -159,15 +167,15 @@ def parse_moment(name: str, text: str, timezone: Zone | None = None, *, any_year
     if not any_year and not 1970 <= year <= 2262:
         raise ScheduleError(f"{name}: {text} is outside the years 1970 to 2262")
     days = moment.toordinal() - EPOCH_ORDINAL + (_DAYS_IN_400_YEARS if year < 400 else 0)
-    local = min(days * DAY + hour * 3600 + minute * 60 + second, LAST_SECOND)
-    return Moment(local, zone("UTC") if match[7] else timezone, match[4] is None)
+    local = min(days * DAY_SECONDS + hour * 3600 + minute * 60 + second, LAST_SECOND)
+    return IcalTime(local, get_zone("UTC") if match[7] else timezone, match[4] is None)
 
 
 def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) -> Recurrence:
     parts = _split_parts(text)
     frequency = _parse_frequency(parts)
-    interval = _parse_integer(parts, "INTERVAL", MAX_INTERVAL) or 1
-    count = _parse_integer(parts, "COUNT", MAX_COUNT)
+    interval = _parse_integer(parts, "INTERVAL", MAX_RRULE_INTERVAL) or 1
+    count = _parse_integer(parts, "COUNT", MAX_RRULE_COUNT)
     if count is not None and not has_dtstart:
         raise ScheduleError("COUNT needs a start: write DTSTART:20261224T180000 before the RRULE, or use UNTIL")
     if count is not None and "UNTIL" in parts:
@@ -175,15 +183,17 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
     week_start = _parse_choice(parts, "WKST", _WEEKDAY_NAMES, 0)
     day_parts = _parse_day_parts(parts, frequency, start, week_start)
     real_time = frequency >= Frequency.HOURLY
-    hour, minute, second = start % DAY // 3600, start % 3600 // 60, start % 60
+    hour, minute, second = start % DAY_SECONDS // 3600, start % 3600 // 60, start % 60
     rule = Recurrence(
         frequency=frequency,
         interval=interval,
         start=start,
-        until=_parse_until(parts["UNTIL"], timezone, real_time=real_time) if "UNTIL" in parts else LAST_SECOND + DAY,
+        until=_parse_until(parts["UNTIL"], timezone, real_time=real_time)
+        if "UNTIL" in parts
+        else LAST_SECOND + DAY_SECONDS,
         week_start=week_start,
         days=None,
-        times=Times(
+        times=TimesOfDay(
             _parse_mask(parts, "BYHOUR", hour if frequency < Frequency.HOURLY else None),
             _parse_mask(parts, "BYMINUTE", minute if frequency < Frequency.MINUTELY else None),
             _parse_mask(parts, "BYSECOND", second if frequency < Frequency.SECONDLY else None),
@@ -191,7 +201,7 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
         positions=_parse_numbers(parts, "BYSETPOS"),
     )
     if day_parts is not None:
-        days = year_days(day_parts)
+        days = matching_year_days(day_parts)
         if days is None:
             raise ScheduleError(f"the schedule never fires: no day matches RRULE:{text[:80]}")
         rule = msgspec.structs.replace(rule, days=days)
@@ -201,7 +211,7 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
 def _nth_match(rule: Recurrence, count: int) -> int:
     """Return the rule's ``count``-th match, or the last if there are fewer."""
     last = time = rule.start
-    if (step := rule.step) is not None:
+    if (step := rule.constant_step) is not None:
         first = rule.next(time)
         return last if first is None else first + (count - 1) * step
     for _ in range(count):
@@ -241,7 +251,7 @@ def _parse_day_parts(parts: Mapping[str, str], frequency: Frequency, start: int,
     days_of_month, days_of_year = _parse_numbers(parts, "BYMONTHDAY"), _parse_numbers(parts, "BYYEARDAY")
     months, weeks = _parse_numbers(parts, "BYMONTH"), _parse_numbers(parts, "BYWEEKNO")
     if frequency <= Frequency.WEEKLY and not (weekdays or days_of_month or days_of_year or weeks):
-        start_date = date.fromordinal(start // DAY + EPOCH_ORDINAL)
+        start_date = date.fromordinal(start // DAY_SECONDS + EPOCH_ORDINAL)
         if frequency is Frequency.WEEKLY:
             weekdays = ((start_date.weekday(), 0),)
         else:
@@ -310,11 +320,11 @@ def _parse_choice(parts: Mapping[str, str], name: str, allowed: tuple[str, ...],
 
 def _parse_until(text: str, timezone: Zone, *, real_time: bool) -> int:
     """Return the last second on the clock of ``timezone`` that a rule can match."""
-    last = parse_moment("UNTIL", text, any_year=True)
+    last = parse_ical_time("UNTIL", text, any_year=True)
     if last.whole_day:
-        return last.local + DAY - 1
-    if last.where is None:
+        return last.local + DAY_SECONDS - 1
+    if last.zone is None:
         return last.local
     span = timezone.span(max(last.local, 0))
     # If UNTIL is in the second pass of a repeated hour, all fixed times of that hour came before it, in the first pass.
-    return max(last.local + span.offset, span.resume - 1) if not real_time else last.local + span.offset
+    return max(last.local + span.offset, span.previous_local_end - 1) if not real_time else last.local + span.offset

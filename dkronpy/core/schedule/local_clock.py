@@ -8,14 +8,14 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.schedule.base import Atom
-from dkronpy.core.schedule.zones import DAY, FIRST_SECOND, LAST_SECOND, Span, Zone
+from dkronpy.core.schedule.base import BasicSchedule
+from dkronpy.core.schedule.zones import DAY_SECONDS, FIRST_SECOND, LAST_SECOND, OffsetSpan, Zone
 from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Sets of times of day, as bit masks of hours, minutes and seconds.
 
 
-class Times(msgspec.Struct, frozen=True, gc=False):
+class TimesOfDay(msgspec.Struct, frozen=True, gc=False):
     """All times whose hour, minute and second are in the masks, in which bit n stands for n. No mask is empty. Times
     are in seconds since midnight."""
 
@@ -31,13 +31,13 @@ class Times(msgspec.Struct, frozen=True, gc=False):
             if self.minutes >> minute & 1:
                 seconds = self.seconds >> second
                 if seconds:
-                    return time + lowest(seconds)
+                    return time + lowest_bit(seconds)
             minutes = self.minutes >> (minute + 1)
             if minutes:
-                return hour * 3600 + (minute + 1 + lowest(minutes)) * 60 + lowest(self.seconds)
+                return hour * 3600 + (minute + 1 + lowest_bit(minutes)) * 60 + lowest_bit(self.seconds)
         hours = self.hours >> (hour + 1)
         if hours:
-            return (hour + 1 + lowest(hours)) * 3600 + lowest(self.minutes) * 60 + lowest(self.seconds)
+            return (hour + 1 + lowest_bit(hours)) * 3600 + lowest_bit(self.minutes) * 60 + lowest_bit(self.seconds)
         return -1
 
     def count(self, end: int) -> int:
@@ -56,15 +56,15 @@ class Times(msgspec.Struct, frozen=True, gc=False):
         """Return the time at ``index``, counted from 0. It must exist."""
         rest, second = divmod(index, self.seconds.bit_count())
         hour, minute = divmod(rest, self.minutes.bit_count())
-        return bits(self.hours)[hour] * 3600 + bits(self.minutes)[minute] * 60 + bits(self.seconds)[second]
+        return set_bits(self.hours)[hour] * 3600 + set_bits(self.minutes)[minute] * 60 + set_bits(self.seconds)[second]
 
 
-def lowest(mask: int) -> int:
+def lowest_bit(mask: int) -> int:
     """Return the index of the lowest bit that is set."""
     return (mask & -mask).bit_length() - 1
 
 
-def bits(mask: int) -> list[int]:
+def set_bits(mask: int) -> list[int]:
     """Return the indexes of the bits that are set, ascending."""
     return [bit for bit in range(mask.bit_length()) if mask >> bit & 1]
 
@@ -79,25 +79,25 @@ def _count_bits_below(mask: int, limit: int) -> int:
 # never in a skipped hour, and twice in a repeated one. Those with fixed times fire once for each: right after the gap
 # if the time is skipped, and the first time only if it is repeated. Several times in one gap give one fire.
 
-_MAX_OFFSET_CHANGE_SECONDS: Final = 2 * DAY
-_SEARCH_HORIZON_SECONDS: Final = 50 * 366 * DAY
+_MAX_OFFSET_CHANGE_SECONDS: Final = 2 * DAY_SECONDS
+_SEARCH_HORIZON_SECONDS: Final = 50 * 366 * DAY_SECONDS
 """The rarest date, 29 February on a given weekday, recurs within 40 years. If a search takes longer, the schedule only
 matches times that the clock always skips."""
 
 
-class ClockSchedule(Atom, frozen=True, gc=False):
+class ClockSchedule(BasicSchedule, frozen=True, gc=False):
     """A schedule on the clock of a time zone. Subclasses define the local times."""
 
-    real_time: bool
+    follows_elapsed_time: bool
     zone: Zone
 
     def next(self, after: TimeNs) -> TimeNs | None:
         second = max(after // SECOND + 1, FIRST_SECOND)
         if second >= LAST_SECOND:
             return None
-        fire = self._next_by_elapsed_time(second) if self.real_time else self._next_by_fixed_time(second)
+        fire = self._next_by_elapsed_time(second) if self.follows_elapsed_time else self._next_by_fixed_time(second)
         # If the cluster changes its time zone before that fire, search again from the change.
-        if (zone_switch := self.zone.replaced(second)) is not None and fire >= zone_switch:
+        if (zone_switch := self.zone.next_zone_switch(second)) is not None and fire >= zone_switch:
             return self.next(zone_switch * SECOND - 1)
         return fire * SECOND if fire < LAST_SECOND else None
 
@@ -108,25 +108,29 @@ class ClockSchedule(Atom, frozen=True, gc=False):
         while second < end:
             span = self.zone.span(second)
             stop = min(end, span.end)
-            if self.real_time:
+            if self.follows_elapsed_time:
                 total += self.count_local(second + span.offset, stop + span.offset)
             else:
-                fixed = max(second + span.offset, span.resume)
+                fixed = max(second + span.offset, span.previous_local_end)
                 total += self.count_local(fixed, stop + span.offset)
                 if second == span.start and self._fires_after_gap(span):
                     total += 1
             second = stop
         return total
 
-    def moved(self, second: int) -> bool:
+    def was_moved_from_gap(self, second: int) -> bool:
         """Return whether the fire at ``second`` (since the epoch) was moved there from the gap that ends then."""
         span = self.zone.span(second)
-        return not self.real_time and second == span.start and self._fires_after_gap(span)
+        return not self.follows_elapsed_time and second == span.start and self._fires_after_gap(span)
 
-    def _fires_after_gap(self, span: Span) -> bool:
+    def _fires_after_gap(self, span: OffsetSpan) -> bool:
         """Return whether the start of the span is a fire only because of a time in the gap before it."""
         start = span.start + span.offset
-        return span.resume < start and self.next_local(span.resume) < start and self.next_local(start) > start
+        return (
+            span.previous_local_end < start
+            and self.next_local(span.previous_local_end) < start
+            and self.next_local(start) > start
+        )
 
     def _next_by_elapsed_time(self, second: int) -> int:
         limit = min(second + _SEARCH_HORIZON_SECONDS, LAST_SECOND)
@@ -145,7 +149,9 @@ class ClockSchedule(Atom, frozen=True, gc=False):
     def _next_by_fixed_time(self, second: int) -> int:
         span = self.zone.span(second)
         # Don't match a repeated hour again, but at the start of a span include the gap before it.
-        earliest = max(second + span.offset, span.resume) if second > span.start else span.resume
+        earliest = (
+            max(second + span.offset, span.previous_local_end) if second > span.start else span.previous_local_end
+        )
         local = self.next_local(earliest)
         if local >= span.end + span.offset:
             if local - span.offset >= LAST_SECOND:

@@ -9,10 +9,10 @@ import unicodedata
 from collections.abc import Iterator
 from typing import Final
 
-from dkronpy.core.model.job import Hash, Job
-from dkronpy.core.schedule.cron import WEEKDAY
-from dkronpy.core.schedule.zone_names import known_zone
-from dkronpy.core.values.units import format_duration, parse_with_unit
+from dkronpy.core.model.job import HashMethod, Job
+from dkronpy.core.schedule.cron import WEEKDAY_FIELD
+from dkronpy.core.schedule.zone_names import load_zone
+from dkronpy.core.values.units import format_duration, parse_duration_with_unit
 
 # ---- Finds likely mistakes in valid schedules.
 
@@ -28,7 +28,7 @@ _MISLEADING_ZONES: Final = {
 }
 
 
-def schedule_mistakes(job: Job) -> list[tuple[str, str]]:
+def find_schedule_mistakes(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job's valid schedules and time zones, as (field, message with the fix)."""
     mistakes: list[tuple[str, str]] = []
     entries = [("", job.schedule, job.timezone)]
@@ -36,7 +36,7 @@ def schedule_mistakes(job: Job) -> list[tuple[str, str]]:
     for path, text, timezone in entries:
         if timezone in _MISLEADING_ZONES:
             mistakes.append((f"{path}timezone", _MISLEADING_ZONES[timezone]))
-        if job.hash is not Hash.DSARI:
+        if job.hash is not HashMethod.DSARI:
             mistakes += [(f"{path}schedule", message) for message in _warnings_for(text)]
     return mistakes
 
@@ -80,7 +80,7 @@ def _find_cron_mistakes(words: list[str]) -> Iterator[tuple[str, str]]:
 
 def _name_weekdays(weekdays: str, sunday: int) -> str:
     """Write weekdays by name, where ``sunday`` is the number of Sunday. ``5L`` can only have a number."""
-    names = WEEKDAY.names.split()
+    names = WEEKDAY_FIELD.names.split()
 
     def name(number: re.Match[str]) -> str:
         day = (int(number[1]) - sunday) % 7
@@ -104,7 +104,7 @@ _ASCII_REPLACEMENTS: Final = str.maketrans(
 )
 
 
-def translations(text: str) -> Iterator[tuple[str, str]]:
+def guess_intended_schedules(text: str) -> Iterator[tuple[str, str]]:
     """Yield the schedules that an invalid one may stand for, likely ones first, as (schedule, what else to do or "").
     They can be invalid, too."""
     if not text.isascii():
@@ -126,7 +126,7 @@ def translations(text: str) -> Iterator[tuple[str, str]]:
         yield "0 0 * * MON-FRI", ""
     period = text.removeprefix("@").removeprefix("every ")
     with contextlib.suppress(ValueError):
-        yield f"@every {format_duration(parse_with_unit(period))}", ""
+        yield f"@every {format_duration(parse_duration_with_unit(period))}", ""
     yield f"@{text}", ""
     # This turns `every hour` into `@hourly`, and `every day` into `@daily`.
     yield f"@{'dai' if period == 'day' else period}ly", ""
@@ -141,13 +141,13 @@ def _from_extra_fields(text: str) -> Iterator[tuple[str, str]]:
         weekday = re.sub(r"(?<![#/\d])[1-7](?!\d)", lambda day: str(int(day[0]) - 1), words[5])
         years = "" if words[6] == "*" else f"limit the years ({words[6][:40]}) with starts_at and expires_at"
         yield " ".join([*words[1 if aws else 0 : 5], weekday]), years
-    elif len(words) > 5 and known_zone(words[-1]):
+    elif len(words) > 5 and load_zone(words[-1]):
         yield " ".join(words[:-1]), f"move {words[-1]!r} to timezone"
     elif len(words) > 5:
         rest = " ".join(words[5:])
         if rest.startswith("#"):
             yield " ".join(words[:5]), "remove the comment"
-        elif re.search(r"[a-z]{2}|^[./~]", words[5]) and words[5][:3].upper() not in WEEKDAY.names:
+        elif re.search(r"[a-z]{2}|^[./~]", words[5]) and words[5][:3].upper() not in WEEKDAY_FIELD.names:
             yield " ".join(words[:5]), f"move {rest[:40]!r} to the job's command"
 
 

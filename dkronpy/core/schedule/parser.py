@@ -8,21 +8,29 @@ import functools
 import re
 from typing import Final
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule.base import Every, Never, Once, Schedule, Shifted
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, MONTH, WEEKDAY, Cron, expand, matching_days
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.base import IntervalSchedule, ManualSchedule, OneTimeSchedule, Schedule, ShiftedSchedule
+from dkronpy.core.schedule.cron import (
+    CRON_FIELDS,
+    DAY_OF_MONTH_FIELD,
+    MONTH_FIELD,
+    WEEKDAY_FIELD,
+    CronSchedule,
+    expand_field,
+    matching_days,
+)
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.hashing import crc, resolve
-from dkronpy.core.schedule.ical_text import duration_seconds
+from dkronpy.core.schedule.hashing import dsari_crc, resolve_hashed_fields
+from dkronpy.core.schedule.ical_text import parse_iso_duration
 from dkronpy.core.schedule.icalendar import is_icalendar, parse_icalendar
-from dkronpy.core.schedule.local_clock import Times
-from dkronpy.core.schedule.mistakes import translations
-from dkronpy.core.schedule.zones import Zone, zone, zone_or_default
+from dkronpy.core.schedule.local_clock import TimesOfDay
+from dkronpy.core.schedule.mistakes import guess_intended_schedules
+from dkronpy.core.schedule.zones import Zone, get_zone, zone_or_default
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_with_unit
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_duration_with_unit
 
-MAX_LENGTH: Final = 1000
-MAX_RULE_LENGTH: Final = 10_000
+MAX_SCHEDULE_CHARS: Final = 1000
+MAX_ICALENDAR_RULE_CHARS: Final = 10_000
 _CRON_NAMES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -49,7 +57,7 @@ _HASHED_ITEM_PATTERN: Final = re.compile(r"~|(?<![A-Za-z])[HhRr](?![A-Za-z])")
 """Matches the items whose values are derived from the job's name."""
 
 
-def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.INDEPENDENT) -> Schedule:
+def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT) -> Schedule:
     """Parse a schedule.
 
     Forms: five cron fields (minute, hour, day of month, month, day of week) or six with seconds first; ``@every 90s``;
@@ -60,7 +68,7 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.IND
     A prefix ``TZ=Area/City`` or ``CRON_TZ=Area/City`` overrides ``timezone``, which is an IANA name or "" for the
     default zone. ``H``, ``R`` and ``~`` are derived from the name ``job``.
 
-    With ``Hash.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have seconds
+    With ``HashMethod.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have seconds
     last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second.
 
     Raises ScheduleError for any invalid text, and nothing else.
@@ -70,31 +78,31 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.IND
 
 
 @functools.lru_cache(4096)
-def _depends_on_job(text: str, hash: Hash) -> bool:
+def _depends_on_job(text: str, hash: HashMethod) -> bool:
     """Return whether a schedule may depend on the job's name: it has H, R, ~ or a colon (iCalendar)."""
-    return hash is Hash.DSARI or ":" in text or _HASHED_ITEM_PATTERN.search(text) is not None
+    return hash is HashMethod.DSARI or ":" in text or _HASHED_ITEM_PATTERN.search(text) is not None
 
 
 @functools.lru_cache(maxsize=16384)
-def _parse_cached(text: str, timezone: Zone, job: str, hash: Hash) -> Schedule:
+def _parse_cached(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
     """Parse a schedule, with the default time zone resolved. Returns the same object for the same arguments."""
     text = text.strip()
-    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text[:MAX_LENGTH])
+    prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text[:MAX_SCHEDULE_CHARS])
     if prefix is not None:
         try:
-            timezone, text = zone(prefix[1]), text[prefix.end() :]
+            timezone, text = get_zone(prefix[1]), text[prefix.end() :]
         except ScheduleError as error:
             raise ScheduleError(str(error)) from error  # Blame the field `schedule`, not `timezone`.
     try:
         return _parse_without_prefix(text, timezone, job, hash)
     except ScheduleError as error:
-        if len(text) > MAX_LENGTH:
+        if len(text) > MAX_SCHEDULE_CHARS:
             raise
         suggestion = _suggest_fix(text, timezone, job, hash, prefix[0] if prefix else "")
         raise (ScheduleError(f"{text[:64]!r} is not a schedule: {suggestion}") if suggestion else error) from None
 
 
-def _suggest_fix(text: str, timezone: Zone, job: str, hash: Hash, prefix: str) -> str | None:
+def _suggest_fix(text: str, timezone: Zone, job: str, hash: HashMethod, prefix: str) -> str | None:
     """Say what to write instead of an invalid schedule; None if its meaning is unclear."""
     if (time := _to_rfc3339(text, timezone)) is not None:
         return f"write {prefix}@at {time}"
@@ -103,8 +111,8 @@ def _suggest_fix(text: str, timezone: Zone, job: str, hash: Hash, prefix: str) -
             for part in parts:
                 _parse_without_prefix(part, timezone, job, hash)
             return f"write schedules: {[prefix + part for part in parts]}"
-    for schedule, extra_step in translations(text):
-        if hash is Hash.DSARI and len(schedule.split()) == 6:
+    for schedule, extra_step in guess_intended_schedules(text):
+        if hash is HashMethod.DSARI and len(schedule.split()) == 6:
             continue  # The suggestion has the seconds first, but dsari's format has them last.
         with contextlib.suppress(ScheduleError):
             _parse_without_prefix(schedule, timezone, job, hash)
@@ -112,46 +120,46 @@ def _suggest_fix(text: str, timezone: Zone, job: str, hash: Hash, prefix: str) -
     return None
 
 
-def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: Hash) -> Schedule:
+def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
     """Parse a schedule without ``TZ=``."""
     is_rule = is_icalendar(text)
-    max_chars = MAX_RULE_LENGTH if is_rule else MAX_LENGTH
+    max_chars = MAX_ICALENDAR_RULE_CHARS if is_rule else MAX_SCHEDULE_CHARS
     if len(text) > max_chars:
         raise ScheduleError(f"the schedule has {len(text)} characters: at most {max_chars} are allowed")
     if invalid := re.search(r"[^\t\r\n -~]" if is_rule else r"[^\t -~]", text):
         raise ScheduleError(f"the schedule contains the character {invalid[0]!r}: use only printable ASCII on one line")
     if is_rule:
         schedule = parse_icalendar(text, timezone, job, hash)
-        return _add_dsari_delay(schedule, job) if hash is Hash.DSARI else schedule
+        return _add_dsari_delay(schedule, job) if hash is HashMethod.DSARI else schedule
     words = text.split()
     if not words:
         raise ScheduleError(
             f"the schedule is empty: write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
         )
-    if hash is Hash.DSARI:
+    if hash is HashMethod.DSARI:
         return _parse_dsari(words, timezone, job)
     if words[0].startswith("@"):
         return _parse_named(words[0].lower(), " ".join(words[1:]), timezone, job)
     return _parse_fields(["0", *words] if len(words) == 5 else words, timezone, job, hash, "first")
 
 
-def fields_of(text: str, job: str, hash: Hash) -> tuple[str, ...] | None:
+def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...] | None:
     """Return the six fields of a valid cron schedule, seconds first, with the job's values filled in. Returns None for
     other schedules. ``text`` has no ``TZ=``."""
     words = text.split()
     name = words[0].lower()
     # dsari has no `@minutely`, so that name keeps its usual meaning in dsari's format.
-    if name == "@minutely" or (name in _CRON_NAMES and hash is Hash.INDEPENDENT):
+    if name == "@minutely" or (name in _CRON_NAMES and hash is HashMethod.INDEPENDENT):
         words = ["0", *_CRON_NAMES[name].split()]
     elif name in _HASHED_NAMES:
-        words, hash = ["H", *_HASHED_NAMES[name].split()], Hash.INDEPENDENT
-    elif is_icalendar(text) or (name.startswith("@") and hash is Hash.INDEPENDENT):
+        words, hash = ["H", *_HASHED_NAMES[name].split()], HashMethod.INDEPENDENT
+    elif is_icalendar(text) or (name.startswith("@") and hash is HashMethod.INDEPENDENT):
         return None
-    elif hash is Hash.DSARI:
+    elif hash is HashMethod.DSARI:
         words = _dsari_fields(words)
     elif len(words) == 5:
         words = ["0", *words]
-    return resolve(words, job, hash)
+    return resolve_hashed_fields(words, job, hash)
 
 
 def _parse_dsari(words: list[str], timezone: Zone, job: str) -> Schedule:
@@ -159,7 +167,7 @@ def _parse_dsari(words: list[str], timezone: Zone, job: str) -> Schedule:
     name = words[0].lower()
     if name.startswith("@") and (len(words) > 1 or name.replace("@", "@h-") not in _HASHED_NAMES):
         return _parse_named(name, " ".join(words[1:]), timezone, job)
-    return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, Hash.DSARI, "last"), job)
+    return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, HashMethod.DSARI, "last"), job)
 
 
 def _dsari_fields(words: list[str]) -> list[str]:
@@ -168,12 +176,12 @@ def _dsari_fields(words: list[str]) -> list[str]:
     return ["H", *words] if len(words) == 5 else [*words[5:6], *words[:5], *words[6:]]
 
 
-def _add_dsari_delay(schedule: Schedule, job: str) -> Shifted:
+def _add_dsari_delay(schedule: Schedule, job: str) -> ShiftedSchedule:
     """Delay a schedule by part of a second, derived from the job's name, as dsari does."""
-    return Shifted(schedule, crc(job) * SECOND // 0xFFFF_FFFF)
+    return ShiftedSchedule(schedule, dsari_crc(job) * SECOND // 0xFFFF_FFFF)
 
 
-def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: Hash, seconds: str) -> Cron:
+def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: HashMethod, seconds: str) -> CronSchedule:
     """Parse six fields, seconds first. ``seconds`` says where users write the seconds, for the error message."""
     if len(texts) != 6:
         number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
@@ -182,30 +190,30 @@ def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: Hash, second
             f" or 6 with seconds {seconds}"
         )
     is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
-    return _build_cron(resolve(texts, job, hash) if is_hashed else tuple(texts), timezone)
+    return _build_cron(resolve_hashed_fields(texts, job, hash) if is_hashed else tuple(texts), timezone)
 
 
 def _parse_named(name: str, rest: str, timezone: Zone, job: str) -> Schedule:
     """Parse a schedule that starts with ``@``."""
     match name:
         case "@every":
-            return Every(interval_of(rest), timezone)
+            return IntervalSchedule(parse_interval(rest), timezone)
         case "@at":
-            return Once(_parse_at_time(name, rest, timezone), None, timezone)
+            return OneTimeSchedule(_parse_at_time(name, rest, timezone), None, timezone)
         case "@after":
             time, separator, grace = rest.partition("<")
             if not separator:
                 raise ScheduleError(f"@after needs a limit for late starts: write @after {rest or _EXAMPLE_TIME} <PT2H")
             at = _parse_at_time(name, time.strip(), timezone, f" <{grace.strip()}")
-            return Once(at, _parse_grace(grace.strip()), timezone)
+            return OneTimeSchedule(at, _parse_grace(grace.strip()), timezone)
         case _ if rest and name in _ALL_NAMES:
             raise ScheduleError(f"{name} has no arguments: remove {rest!r}")
         case "@manually":
-            return Never(timezone)
+            return ManualSchedule(timezone)
         case _ if name in _CRON_NAMES:
             return _build_cron(("0", *_CRON_NAMES[name].split()), timezone)
         case _ if name in _HASHED_NAMES:
-            return _parse_fields(["H", *_HASHED_NAMES[name].split()], timezone, job, Hash.INDEPENDENT, "first")
+            return _parse_fields(["H", *_HASHED_NAMES[name].split()], timezone, job, HashMethod.INDEPENDENT, "first")
         case _:
             raise ScheduleError(_unknown_name_message(name))
 
@@ -221,23 +229,29 @@ def _unknown_name_message(name: str) -> str:
 
 
 @functools.lru_cache(maxsize=16384)
-def _build_cron(texts: tuple[str, ...], timezone: Zone) -> Cron:
+def _build_cron(texts: tuple[str, ...], timezone: Zone) -> CronSchedule:
     """Return the schedule of six fields, seconds first. Returns the same object for the same fields."""
-    second, minute, hour, day, month, weekday = map(expand, texts, FIELDS)
+    second, minute, hour, day, month, weekday = map(expand_field, texts, CRON_FIELDS)
     days = matching_days(day, month, weekday)
     if days is None:
         _, _, _, *day_texts = texts
         shown = ", ".join(
-            f"{field.name} {text!r}" for field, text in zip((DAY_OF_MONTH, MONTH, WEEKDAY), day_texts, strict=True)
+            f"{field.name} {text!r}"
+            for field, text in zip((DAY_OF_MONTH_FIELD, MONTH_FIELD, WEEKDAY_FIELD), day_texts, strict=True)
         )
         raise ScheduleError(f"the schedule never fires: no day matches {shown}")
-    return Cron(minute.star or hour.star, timezone, days, Times(hour.mask, minute.mask, second.mask))
+    return CronSchedule(
+        minute.starts_with_star or hour.starts_with_star,
+        timezone,
+        days,
+        TimesOfDay(hour.mask, minute.mask, second.mask),
+    )
 
 
-def interval_of(text: str) -> DurationNs:
+def parse_interval(text: str) -> DurationNs:
     """Return the interval of ``@every``. As in Dkron, it is cut to whole seconds, but is at least one second."""
     try:
-        interval = parse_with_unit(text)
+        interval = parse_duration_with_unit(text)
     except ValueError as error:
         raise ScheduleError(f"@every: {error}") from error
     if not interval:
@@ -266,12 +280,12 @@ def _to_rfc3339(text: str, timezone: Zone) -> str | None:
 
 def _parse_grace(text: str) -> DurationNs:
     """Parse the ISO 8601 duration by which an ``@after`` schedule may start late."""
-    seconds = duration_seconds(text)
+    seconds = parse_iso_duration(text)
     if seconds is not None and re.search(r"\d", text):
         return seconds * SECOND
     suggestion = "PT2H or P1DT12H"
     with contextlib.suppress(ValueError):
-        seconds = parse_with_unit(text) // SECOND
+        seconds = parse_duration_with_unit(text) // SECOND
         unit, size = next(pair for pair in (("H", 3600), ("M", 60), ("S", 1)) if seconds % pair[1] == 0)
         suggestion = f"PT{seconds // size}{unit}"
     raise ScheduleError(f"@after … <{text}: the limit for late starts is an ISO 8601 duration: write {suggestion}")

@@ -11,7 +11,7 @@ from dkronpy.core.schedule.local_clock import ClockSchedule
 from dkronpy.core.values.units import SECOND, TimeNs
 
 
-class Shift(StrEnum):
+class ClockChangeEffect(StrEnum):
     """The effect of a clock change on a fire."""
 
     AFTER_GAP = "after_gap"
@@ -20,7 +20,7 @@ class Shift(StrEnum):
     """The clock shows the scheduled time twice, and the job only runs the first time."""
 
 
-class Fire(msgspec.Struct, frozen=True, gc=False):
+class FirePreview(msgspec.Struct, frozen=True, gc=False):
     """A fire, ready to be shown."""
 
     at: TimeNs
@@ -28,20 +28,20 @@ class Fire(msgspec.Struct, frozen=True, gc=False):
     """RFC 3339 in the schedule's time zone, with its offset."""
     clock_changed: bool
     """Whether the zone's offset has changed since the previous fire."""
-    shift: Shift | None
+    shift: ClockChangeEffect | None
 
 
-def describe_fire(schedule: Schedule, fire: TimeNs, previous: TimeNs | None = None) -> Fire:
+def describe_fire(schedule: Schedule, fire: TimeNs, previous: TimeNs | None = None) -> FirePreview:
     """Describe one fire. ``previous`` is the fire before it, or the start of the preview."""
     source = schedule.sources(fire)[0]
     zone = source.schedule.zone
     local = zone.at(fire)
     changed = previous is not None and zone.at(previous).utcoffset() != local.utcoffset()
     shift = None
-    if isinstance(source.schedule, ClockSchedule) and not source.schedule.real_time:
+    if isinstance(source.schedule, ClockSchedule) and not source.schedule.follows_elapsed_time:
         nominal = zone.at(source.time)
-        if source.schedule.moved(source.time // SECOND):
-            shift = Shift.AFTER_GAP
+        if source.schedule.was_moved_from_gap(source.time // SECOND):
+            shift = ClockChangeEffect.AFTER_GAP
         elif nominal.replace(fold=1).utcoffset() != nominal.utcoffset():
-            shift = Shift.FIRST_OF_TWO
-    return Fire(fire, local.isoformat(), changed, shift)
+            shift = ClockChangeEffect.FIRST_OF_TWO
+    return FirePreview(fire, local.isoformat(), changed, shift)

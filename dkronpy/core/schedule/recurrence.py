@@ -9,16 +9,16 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.schedule.local_clock import ClockSchedule, Times
+from dkronpy.core.schedule.local_clock import ClockSchedule, TimesOfDay
 from dkronpy.core.schedule.years import YearDays
-from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND
 
 # ---- One RRULE on a clock without a time zone. The next match is computed directly, however old the rule is.
 #
 # A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). The
 # search alternates between the next period and the next match of the pattern, until both agree.
 
-MAX_LEAPS: Final = 10_000
+MAX_SEARCH_STEPS: Final = 10_000
 """The most steps in a search, which bounds it to about 30 ms. A rule that needs more counts as ended."""
 
 
@@ -34,7 +34,7 @@ class Frequency(IntEnum):
     SECONDLY = 6
 
 
-_PERIOD_SECONDS: Final = (0, 0, 7 * DAY, DAY, 3600, 60, 1)
+_PERIOD_SECONDS: Final = (0, 0, 7 * DAY_SECONDS, DAY_SECONDS, 3600, 60, 1)
 """The length of a period, indexed by `Frequency`. Years and months have no fixed length."""
 
 
@@ -50,12 +50,12 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     """The first day of the week, where 0 is Monday."""
     days: YearDays | None
     """None means every day."""
-    times: Times
+    times: TimesOfDay
     positions: tuple[int, ...]
     """BYSETPOS: which of a period's matches count, where 1 is the first and -1 the last. Empty means all."""
 
     @property
-    def step(self) -> int | None:
+    def constant_step(self) -> int | None:
         """The seconds between matches if they are constant, else None."""
         if self.days is not None or self.positions or self.frequency < Frequency.DAILY:
             return None
@@ -70,8 +70,8 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     def next(self, time: int) -> int | None:
         """Return the first match at or after ``time``; None if there is none."""
         time = max(time, self.start)
-        for _ in range(MAX_LEAPS):
-            if time > self.until or time >= LAST_SECOND + DAY:
+        for _ in range(MAX_SEARCH_STEPS):
+            if time > self.until or time >= LAST_SECOND + DAY_SECONDS:
                 return None
             aligned = self._align(time)
             if self.positions and (position := self._next_by_position(aligned)) is not None:
@@ -88,7 +88,7 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         """Return the number of the period that contains ``time``."""
         if self.frequency > Frequency.MONTHLY:
             return (time - self._period_origin) // _PERIOD_SECONDS[self.frequency]
-        day = date.fromordinal(time // DAY + EPOCH_ORDINAL)
+        day = date.fromordinal(time // DAY_SECONDS + EPOCH_ORDINAL)
         return day.year if self.frequency is Frequency.YEARLY else day.year * 12 + day.month - 1
 
     def _period_start(self, index: int) -> int:
@@ -97,13 +97,13 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             return index * _PERIOD_SECONDS[self.frequency] + self._period_origin
         year, month = (index, 0) if self.frequency is Frequency.YEARLY else divmod(index, 12)
         if year > date.max.year:
-            return LAST_SECOND + DAY
-        return (date(year, month + 1, 1).toordinal() - EPOCH_ORDINAL) * DAY
+            return LAST_SECOND + DAY_SECONDS
+        return (date(year, month + 1, 1).toordinal() - EPOCH_ORDINAL) * DAY_SECONDS
 
     @property
     def _period_origin(self) -> int:
         """A second at which a period begins. The epoch is a Thursday."""
-        return (self.week_start - 3) * DAY if self.frequency is Frequency.WEEKLY else 0
+        return (self.week_start - 3) * DAY_SECONDS if self.frequency is Frequency.WEEKLY else 0
 
     def _align(self, time: int) -> int:
         """Return the first second at or after ``time`` in a period of the rule."""
@@ -117,14 +117,14 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
 
     def _next_pattern_match(self, time: int) -> int | None:
         """Return the first second at or after ``time`` that matches the pattern."""
-        day, rest = divmod(time, DAY)
+        day, rest = divmod(time, DAY_SECONDS)
         matching = self._next_day(day)
         if matching == day:
             time_of_day = self.times.next(rest)
             if time_of_day >= 0:
-                return day * DAY + time_of_day
+                return day * DAY_SECONDS + time_of_day
             matching = self._next_day(day + 1)
-        return None if matching is None else matching * DAY + self.times.next(0)
+        return None if matching is None else matching * DAY_SECONDS + self.times.next(0)
 
     def _next_day(self, day: int) -> int | None:
         return day if self.days is None else self.days.next(day)
@@ -132,9 +132,9 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     def _next_by_position(self, time: int) -> int | None:
         """Return the first time at or after ``time`` that ``positions`` selects in its period."""
         begin, end = self._period_start(self._period_index(time)), self._period_end(time)
-        first, last = begin // DAY, (end - 1) // DAY
+        first, last = begin // DAY_SECONDS, (end - 1) // DAY_SECONDS
         if self.frequency is Frequency.WEEKLY:
-            first = max(first, self.start // DAY)  # As in dateutil, the first week begins at the rule's start.
+            first = max(first, self.start // DAY_SECONDS)  # As in dateutil, the first week begins at the rule's start.
         days: list[int] = []
         day = self._next_day(first)
         while day is not None and day <= last:
@@ -143,33 +143,33 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         times = self._times_in_period(begin)
         if times is None:
             return None
-        size = times.count(DAY)
+        size = times.count(DAY_SECONDS)
         chosen: list[int] = []
         for position in self.positions:
             index, nth = divmod(position - 1 if position > 0 else position, size)
             if -len(days) <= index < len(days):
-                chosen.append(days[index] * DAY + times.nth(nth))
+                chosen.append(days[index] * DAY_SECONDS + times.nth(nth))
         return min((candidate for candidate in chosen if candidate >= time), default=None)
 
-    def _times_in_period(self, begin: int) -> Times | None:
+    def _times_in_period(self, begin: int) -> TimesOfDay | None:
         """Return the pattern's times of day in the period that begins at ``begin``."""
         if self.frequency < Frequency.HOURLY:
             return self.times
-        hour, rest = divmod(begin % DAY, 3600)
+        hour, rest = divmod(begin % DAY_SECONDS, 3600)
         masks = [self.times.hours & 1 << hour, self.times.minutes, self.times.seconds]
         if self.frequency > Frequency.HOURLY:
             masks[1] &= 1 << rest // 60
         if self.frequency > Frequency.MINUTELY:
             masks[2] &= 1 << rest % 60
-        return Times(*masks) if all(masks) else None
+        return TimesOfDay(*masks) if all(masks) else None
 
 
 # ---- Schedules made of iCalendar rules and dates.
 
-_NEVER_SECOND: Final = LAST_SECOND + 10 * DAY
+_NEVER_SECOND: Final = LAST_SECOND + 10 * DAY_SECONDS
 
 
-class Rule(ClockSchedule, frozen=True, gc=False):
+class IcalSchedule(ClockSchedule, frozen=True, gc=False):
     """All times of the rules and dates except the removed ones, in seconds on the local clock."""
 
     rules: tuple[Recurrence, ...]
@@ -179,7 +179,7 @@ class Rule(ClockSchedule, frozen=True, gc=False):
     removed_days: frozenset[int] = frozenset()
 
     @property
-    def arithmetic(self) -> bool:
+    def has_fast_count(self) -> bool:
         return False
 
     def next_local(self, local: int) -> int:
@@ -189,8 +189,8 @@ class Rule(ClockSchedule, frozen=True, gc=False):
             index = bisect_left(self.dates, local)
             if index < len(self.dates):
                 earliest = min(earliest, self.dates[index])
-            if earliest // DAY in self.removed_days:
-                local = (earliest // DAY + 1) * DAY
+            if earliest // DAY_SECONDS in self.removed_days:
+                local = (earliest // DAY_SECONDS + 1) * DAY_SECONDS
             elif earliest in self.removed:
                 local = earliest + 1
             else:
@@ -203,12 +203,12 @@ class Rule(ClockSchedule, frozen=True, gc=False):
         return total
 
 
-class ShiftedRule(Rule, frozen=True, gc=False):
+class ShiftedIcalSchedule(IcalSchedule, frozen=True, gc=False):
     """The times of a rule from ``since`` on, each ``shift`` seconds later."""
 
     since: int = 0
     shift: int = 0
 
     def next_local(self, local: int) -> int:
-        fire = Rule.next_local(self, max(local - self.shift, self.since))
+        fire = IcalSchedule.next_local(self, max(local - self.shift, self.since))
         return fire if fire >= LAST_SECOND else fire + self.shift

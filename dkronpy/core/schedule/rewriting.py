@@ -6,22 +6,32 @@ import re
 from collections.abc import Sequence, Set
 from typing import Final
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule.base import Every, Once
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, MONTH, WEEKDAY, Cron, Field, expand
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule.base import IntervalSchedule, OneTimeSchedule
+from dkronpy.core.schedule.cron import (
+    CRON_FIELDS,
+    DAY_OF_MONTH_FIELD,
+    MONTH_FIELD,
+    WEEKDAY_FIELD,
+    CronField,
+    CronSchedule,
+    expand_field,
+)
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.local_clock import Times, bits
-from dkronpy.core.schedule.parser import fields_of, parse
-from dkronpy.core.schedule.recurrence import Frequency, Rule
-from dkronpy.core.schedule.zones import DAY, Zone
+from dkronpy.core.schedule.local_clock import TimesOfDay, set_bits
+from dkronpy.core.schedule.parser import parse, resolve_cron_fields
+from dkronpy.core.schedule.recurrence import Frequency, IcalSchedule
+from dkronpy.core.schedule.zones import DAY_SECONDS, Zone
 from dkronpy.core.values.units import SECOND, TimeNs
 
-_TIME_FIELDS: Final = FIELDS[:3]
+_TIME_FIELDS: Final = CRON_FIELDS[:3]
 """The second, the minute and the hour."""
 _ZONE_PREFIX_PATTERN: Final = re.compile(r"(?:(?:CRON_)?TZ=\S*\s*)?")
 
 
-def moved(text: str, timezone: str, fire: TimeNs, to: TimeNs, *, job: str = "", hash: Hash = Hash.INDEPENDENT) -> str:
+def move_schedule(
+    text: str, timezone: str, fire: TimeNs, to: TimeNs, *, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT
+) -> str:
     """Return the schedule with its fire at ``fire`` moved to the second of ``to``. Its other fires move by the
     same time on the schedule's clock. The other arguments are those of `parse`.
 
@@ -32,15 +42,15 @@ def moved(text: str, timezone: str, fire: TimeNs, to: TimeNs, *, job: str = "", 
     second = to // SECOND
     shift = zone.to_local(second) - zone.to_local(source.time // SECOND)
     match schedule:
-        case Once():
+        case OneTimeSchedule():
             name, grace = rest.split()[0], rest.partition("<")[2]
             new = f"{name} {zone.at(second * SECOND).isoformat()}" + (f" <{grace}" if grace else "")
-        case Every():
+        case IntervalSchedule():
             new = _cron_text(_interval_fields(schedule.interval // SECOND, zone, second), hash)
-        case Cron():
+        case CronSchedule():
             new = _shift_cron(rest, schedule, shift, job, hash)
         case _:
-            assert isinstance(schedule, Rule)
+            assert isinstance(schedule, IcalSchedule)
             new = _shift_rule(rest, schedule, shift)
     new = text.strip().removesuffix(rest) + new
     first = parse(new, timezone, job=job, hash=hash).next(second * SECOND - 1)
@@ -58,12 +68,12 @@ def _move_error(reason: str) -> ScheduleError:
 # ---- Times of day.
 
 
-def _shift_times(times: Times, shift: int) -> tuple[list[set[int]], set[int]]:
+def _shift_times(times: TimesOfDay, shift: int) -> tuple[list[set[int]], set[int]]:
     """Return the seconds, minutes and hours ``shift`` seconds later, and by how many days that moves the times."""
     fields: list[set[int]] = []
     carries = {shift}
     for mask, field in zip((times.seconds, times.minutes, times.hours), _TIME_FIELDS, strict=True):
-        values = bits(mask)
+        values = set_bits(mask)
         # Fields are independent, so different carries only work if this field has all its values anyway.
         if len(carries) > 1 and len(values) < field.modulus:
             raise _move_error(f"only some of its times would pass into another {field.name}")
@@ -73,7 +83,7 @@ def _shift_times(times: Times, shift: int) -> tuple[list[set[int]], set[int]]:
     return fields, carries
 
 
-def _format_field(values: Set[int], field: Field) -> str:
+def _format_field(values: Set[int], field: CronField) -> str:
     """Write the values of a cron field, as a range where that is shorter. Days never get a star, which would change
     how their two fields combine."""
     first, *others = ordered = sorted(values)
@@ -89,67 +99,72 @@ def _format_field(values: Set[int], field: Field) -> str:
 # ---- Cron fields. A field whose values don't change keeps its text, so a hashed value (``H``) stays hashed.
 
 
-def _shift_cron(text: str, schedule: Cron, shift: int, job: str, hash: Hash) -> str:
-    resolved = fields_of(text, job, hash)
+def _shift_cron(text: str, schedule: CronSchedule, shift: int, job: str, hash: HashMethod) -> str:
+    resolved = resolve_cron_fields(text, job, hash)
     assert resolved is not None
     words = text.split()
     if len(words) == 5:
-        words.insert(0, "H" if hash is Hash.DSARI else "0")
+        words.insert(0, "H" if hash is HashMethod.DSARI else "0")
     elif len(words) == 1:
         words = [*resolved]
-    elif hash is Hash.DSARI:
+    elif hash is HashMethod.DSARI:
         words.insert(0, words.pop())
     time_values, days = _shift_times(schedule.times, shift)
     new = dict(zip(_TIME_FIELDS, time_values, strict=True))
-    if days != {0} and not schedule.days.every:
+    if days != {0} and not schedule.days.has_every_day:
         if len(days) > 1:
             raise _move_error("only some of its times would pass into another day")
         new |= _shift_days(resolved, days.pop())
-    for index, field in enumerate(FIELDS):
-        if field in new and sorted(new[field]) != bits(expand(resolved[index], field).mask):
+    for index, field in enumerate(CRON_FIELDS):
+        if field in new and sorted(new[field]) != set_bits(expand_field(resolved[index], field).mask):
             words[index] = _format_field(new[field], field)
     return _cron_text(words, hash, with_seconds=len(text.split()) == 6)
 
 
-def _shift_days(fields: Sequence[str], shift: int) -> dict[Field, set[int]]:
+def _shift_days(fields: Sequence[str], shift: int) -> dict[CronField, set[int]]:
     """Return the field that selects the days, with its values ``shift`` days later."""
-    *_, day, month, weekday = map(expand, fields, FIELDS)
-    days, weekdays = bits(day.mask), bits(weekday.mask)
-    if len(days) == DAY_OF_MONTH.high and day.star and month.mask.bit_count() == MONTH.high and not weekday.nth:
-        return {WEEKDAY: {(each + shift) % 7 for each in weekdays}}
+    *_, day, month, weekday = map(expand_field, fields, CRON_FIELDS)
+    days, weekdays = set_bits(day.mask), set_bits(weekday.mask)
+    if (
+        len(days) == DAY_OF_MONTH_FIELD.high
+        and day.starts_with_star
+        and month.mask.bit_count() == MONTH_FIELD.high
+        and not weekday.nth
+    ):
+        return {WEEKDAY_FIELD: {(each + shift) % 7 for each in weekdays}}
     later = {each + shift for each in days}
-    in_all_months = all(1 <= each <= DAY_OF_MONTH.modulus for each in (*days, *later))
-    if len(weekdays) == 7 and weekday.star and in_all_months and not day.last:
-        return {DAY_OF_MONTH: later}
+    in_all_months = all(1 <= each <= DAY_OF_MONTH_FIELD.modulus for each in (*days, *later))
+    if len(weekdays) == 7 and weekday.starts_with_star and in_all_months and not day.includes_last_day:
+        return {DAY_OF_MONTH_FIELD: later}
     raise _move_error("cron fields can't name the new days")
 
 
 def _interval_fields(interval: int, zone: Zone, second: int) -> list[str]:
     """Return six cron fields that fire every ``interval`` seconds, including at ``second``. They replace ``@every``,
     which can't be shifted."""
-    local, size = zone.to_local(second) % DAY, 1
+    local, size = zone.to_local(second) % DAY_SECONDS, 1
     fields: list[str] = []
     for field in _TIME_FIELDS:
         step = min(max(interval // size, 1), field.modulus)
-        if DAY % interval or field.modulus % step or (interval > size and interval % (size * step)):
+        if DAY_SECONDS % interval or field.modulus % step or (interval > size and interval % (size * step)):
             raise _move_error("@every counts from 1970, and cron fields don't have this interval")
         fields.append(_format_field({*range(local // size % step, field.modulus, step)}, field))
         size *= field.modulus
     return [*fields, "*", "*", "*"]
 
 
-def _cron_text(fields: Sequence[str], hash: Hash, *, with_seconds: bool = False) -> str:
+def _cron_text(fields: Sequence[str], hash: HashMethod, *, with_seconds: bool = False) -> str:
     """Join six fields, seconds first. Leaves out the seconds if five fields mean the same."""
     second, *others = fields
-    if not with_seconds and second == ("H" if hash is Hash.DSARI else "0"):
+    if not with_seconds and second == ("H" if hash is HashMethod.DSARI else "0"):
         return " ".join(others)
-    return " ".join([*others, second] if hash is Hash.DSARI else fields)
+    return " ".join([*others, second] if hash is HashMethod.DSARI else fields)
 
 
 # ---- iCalendar rules.
 
 
-def _shift_rule(text: str, schedule: Rule, shift: int) -> str:
+def _shift_rule(text: str, schedule: IcalSchedule, shift: int) -> str:
     if len(schedule.rules) != 1 or schedule.dates or schedule.removed:
         raise _move_error("it has several rules or single dates")
     (rule,) = schedule.rules
@@ -163,6 +178,6 @@ def _shift_rule(text: str, schedule: Rule, shift: int) -> str:
     parts = dict(part.split("=", 1) for part in line.upper().rstrip(";").split(";"))
     masks = rule.times.seconds, rule.times.minutes, rule.times.hours
     for field, mask, values in reversed([*zip(_TIME_FIELDS, masks, time_values, strict=True)]):
-        if sorted(values) != bits(mask):
+        if sorted(values) != set_bits(mask):
             parts[f"BY{field.name.upper()}"] = ",".join(map(str, sorted(values)))
     return text.replace(line, ";".join(f"{name}={value}" for name, value in parts.items()))

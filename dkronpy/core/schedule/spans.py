@@ -14,7 +14,7 @@ import msgspec
 from dkronpy.core.model.records import merge_ranges
 from dkronpy.core.schedule.base import Schedule
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND, Zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, LAST_SECOND, Zone
 from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs
 
 # ---- Public holidays, from the package `holidays`.
@@ -55,14 +55,14 @@ _CLOCK_CHANGE_MARGIN_NS: Final = 2 * HOUR
 """How much longer a change of clocks can make a span that follows the local clock."""
 
 
-class Spans(Protocol):
+class TimeSpans(Protocol):
     """A set of times."""
 
-    def until(self, time: TimeNs) -> TimeNs | None:
+    def covered_until(self, time: TimeNs) -> TimeNs | None:
         """Return a time up to which the set is contiguous from ``time``; None if ``time`` is not in it."""
         ...
 
-    def change(self, after: TimeNs) -> TimeNs | None:
+    def next_change(self, after: TimeNs) -> TimeNs | None:
         """Return a time after ``after`` before which no new span begins; None if none ever does."""
         ...
 
@@ -76,20 +76,20 @@ class DaySpans(msgspec.Struct, frozen=True):
     yearly: frozenset[tuple[int, int]] = frozenset()
     """The (month, day) pairs that are included every year."""
 
-    def until(self, time: TimeNs) -> TimeNs | None:
-        day = self.zone.to_local(time // SECOND) // DAY
+    def covered_until(self, time: TimeNs) -> TimeNs | None:
+        day = self.zone.to_local(time // SECOND) // DAY_SECONDS
         index = bisect_right(self.ranges, day, key=_range_start)
         if index and day <= self.ranges[index - 1][1]:
             return self._day_start(self.ranges[index - 1][1] + 1)
         calendar_date = date.fromordinal(day + EPOCH_ORDINAL)
         return self._day_start(day + 1) if (calendar_date.month, calendar_date.day) in self.yearly else None
 
-    def change(self, after: TimeNs) -> TimeNs | None:
-        day = self.zone.to_local(after // SECOND) // DAY
+    def next_change(self, after: TimeNs) -> TimeNs | None:
+        day = self.zone.to_local(after // SECOND) // DAY_SECONDS
         return max(self._day_start(day + 1), after + 1)
 
     def _day_start(self, day: int) -> TimeNs:
-        return self.zone.to_utc(day * DAY) * SECOND
+        return self.zone.to_utc(day * DAY_SECONDS) * SECOND
 
 
 class FixedSpans(msgspec.Struct, frozen=True):
@@ -98,11 +98,11 @@ class FixedSpans(msgspec.Struct, frozen=True):
     ranges: tuple[tuple[TimeNs, TimeNs], ...]
     """The ranges are sorted and disjoint."""
 
-    def until(self, time: TimeNs) -> TimeNs | None:
+    def covered_until(self, time: TimeNs) -> TimeNs | None:
         index = bisect_right(self.ranges, time, key=_range_start)
         return self.ranges[index - 1][1] if index and time < self.ranges[index - 1][1] else None
 
-    def change(self, after: TimeNs) -> TimeNs | None:
+    def next_change(self, after: TimeNs) -> TimeNs | None:
         index = bisect_right(self.ranges, after, key=_range_start)
         return self.ranges[index][0] if index < len(self.ranges) else None
 
@@ -120,7 +120,7 @@ class RecurringSpans(msgspec.Struct, frozen=True):
     duration: DurationNs
     by_clock: bool = False
 
-    def until(self, time: TimeNs) -> TimeNs | None:
+    def covered_until(self, time: TimeNs) -> TimeNs | None:
         start = self.schedule.next(time - self.duration - (_CLOCK_CHANGE_MARGIN_NS if self.by_clock else 0))
         while start is not None and start <= time:
             if (end := self._end(start)) > time:
@@ -128,7 +128,7 @@ class RecurringSpans(msgspec.Struct, frozen=True):
             start = self.schedule.next(start)
         return None
 
-    def change(self, after: TimeNs) -> TimeNs | None:
+    def next_change(self, after: TimeNs) -> TimeNs | None:
         return self.schedule.next(after)
 
     def _end(self, start: TimeNs) -> TimeNs:

@@ -6,19 +6,19 @@ from collections.abc import Callable
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.schedule.zones import zone_or_utc
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, show_span
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_approximate_duration
 
 _WEEKDAY_NAMES = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _MONTH_NAMES = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
-Clock = Callable[[TimeNs], str]
+TimeFormatter = Callable[[TimeNs], str]
 
 
-def clock(job: Job | None, now: TimeNs) -> Clock:
-    return clock_in("" if job is None else job.timezone, now)
+def job_time_formatter(job: Job | None, now: TimeNs) -> TimeFormatter:
+    return zone_time_formatter("" if job is None else job.timezone, now)
 
 
-def clock_in(timezone: str, now: TimeNs) -> Clock:
+def zone_time_formatter(timezone: str, now: TimeNs) -> TimeFormatter:
     """Return a function that formats times in a zone, or in the cluster's zone if the name is empty. It shows seconds
     and the year only where they matter: `Sun 20 Dec, 02:30 CET`."""
     zone = zone_or_utc(timezone)
@@ -36,7 +36,7 @@ def clock_in(timezone: str, now: TimeNs) -> Clock:
     return show
 
 
-def day(job: Job | None, now: TimeNs, ns: TimeNs) -> str:
+def format_since(job: Job | None, now: TimeNs, ns: TimeNs) -> str:
     """Format a past time so that it can follow the word "since": `14:30`, `yesterday`, `Monday`, `3 Dec`."""
     zone = zone_or_utc("" if job is None else job.timezone)
     time, today = zone.at(ns), zone.at(now)
@@ -48,6 +48,6 @@ def day(job: Job | None, now: TimeNs, ns: TimeNs) -> str:
     return f"{time.day} {_MONTH_NAMES[time.month - 1]}" + (f" {time.year}" if time.year != today.year else "")
 
 
-def span(ns: DurationNs) -> str:
+def format_span(ns: DurationNs) -> str:
     """Format a duration with about two significant figures. A negative duration counts as 0."""
-    return show_span(max(ns, 0) / SECOND)
+    return format_approximate_duration(max(ns, 0) / SECOND)

@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.schedule.local_clock import lowest
+from dkronpy.core.schedule.local_clock import lowest_bit
 from dkronpy.core.schedule.zones import EPOCH_ORDINAL
 
 _END_YEAR: Final = 2263
@@ -37,7 +37,7 @@ class DayParts(msgspec.Struct, frozen=True, gc=False):
 class YearDays(msgspec.Struct, frozen=True, gc=False):
     """A set of days. Days are counted since the epoch."""
 
-    shapes: tuple[int, ...]
+    day_masks: tuple[int, ...]
     """For each shape of a year a mask, in which bit d stands for day d, counted from 0."""
 
     def next(self, day: int) -> int | None:
@@ -45,9 +45,9 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
         year = date.fromordinal(day + EPOCH_ORDINAL).year
         start = date(year, 1, 1).toordinal() - EPOCH_ORDINAL
         while year < _END_YEAR:
-            days = self.shapes[_shape_index(year, start)] >> (day - start)
+            days = self.day_masks[_shape_index(year, start)] >> (day - start)
             if days:
-                return day + lowest(days)
+                return day + lowest_bit(days)
             start += 365 + isleap(year)
             day, year = start, year + 1
         return None
@@ -62,13 +62,13 @@ def _shape_index(year: int, start: int) -> int:
 
 
 @functools.lru_cache(maxsize=1024)
-def year_days(parts: DayParts) -> YearDays | None:
+def matching_year_days(parts: DayParts) -> YearDays | None:
     """Return the days that match all parts; None if there are none."""
     shapes = tuple(_day_mask(parts, year) for year in _all_year_shapes())
     return YearDays(shapes) if any(shapes) else None
 
 
-class _YearShape(msgspec.Struct, frozen=True, gc=False):
+class _YearSchema(msgspec.Struct, frozen=True, gc=False):
     """A year of one shape. Sets of its days are masks, in which bit 0 is 1 January."""
 
     first_weekday: int
@@ -81,12 +81,12 @@ class _YearShape(msgspec.Struct, frozen=True, gc=False):
 
 
 @functools.cache
-def _all_year_shapes() -> tuple[_YearShape, ...]:
+def _all_year_shapes() -> tuple[_YearSchema, ...]:
     """Return a year of each shape, in order."""
     return tuple(_build_year_shape(first, kind == 1, kind == 2) for first in range(7) for kind in range(3))
 
 
-def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearShape:
+def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearSchema:
     length = 365 + leap
     months: list[tuple[int, int]] = []
     start = 0
@@ -94,10 +94,10 @@ def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearShape:
         months.append((start, start + days))
         start += days
     weekdays = [sum(1 << day for day in range((weekday - first) % 7, length, 7)) for weekday in range(7)]
-    return _YearShape(first, length, 365 + after_leap, tuple(months), tuple(weekdays))
+    return _YearSchema(first, length, 365 + after_leap, tuple(months), tuple(weekdays))
 
 
-def _day_mask(parts: DayParts, year: _YearShape) -> int:
+def _day_mask(parts: DayParts, year: _YearSchema) -> int:
     """Return the days of a year that match all given parts."""
     days = (1 << year.length) - 1
     if parts.months:
@@ -118,7 +118,7 @@ def _day_mask(parts: DayParts, year: _YearShape) -> int:
     return days
 
 
-def _weekday_mask(parts: DayParts, year: _YearShape) -> int:
+def _weekday_mask(parts: DayParts, year: _YearSchema) -> int:
     """Return the matching weekdays: all of them, or only the nth of a month or year."""
     ranges = [(0, year.length)]
     if parts.by_month or parts.months:
@@ -135,14 +135,14 @@ def _weekday_mask(parts: DayParts, year: _YearShape) -> int:
     return days
 
 
-def _nth_weekday(year: _YearShape, start: int, end: int, weekday: int, nth: int) -> int:
+def _nth_weekday(year: _YearSchema, start: int, end: int, weekday: int, nth: int) -> int:
     """Return the nth such weekday in [start, end), counted from the end if negative. It can be outside the range."""
     if nth > 0:
         return start + (weekday - year.first_weekday - start) % 7 + (nth - 1) * 7
     return end - 1 - (year.first_weekday + end - 1 - weekday) % 7 + (nth + 1) * 7
 
 
-def _week_mask(parts: DayParts, year: _YearShape) -> int:
+def _week_mask(parts: DayParts, year: _YearSchema) -> int:
     """Return the mask of the days in the given weeks. Week 1 is the first with at least four days in the year.
 
     The year's last days may belong to week 1 of the next year, and its first days to the last week of the previous

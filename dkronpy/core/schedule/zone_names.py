@@ -72,7 +72,7 @@ _POSIX_RULE_PATTERN: Final = re.compile(r"([A-Z]{3,5})[+-]?\d{1,2}([A-Z]{3,5})?(
 """The form of the variable TZ, such as CET-1CEST."""
 
 
-def known_zone(name: str) -> tzinfo | None:
+def load_zone(name: str) -> tzinfo | None:
     """Return the data of the zone with an IANA name such as ``Europe/Berlin``; None if there is none."""
     if name in _UTC_NAMES:
         return UTC  # In containers, the file for UTC may be that of another zone, see `_name_from_file`.
@@ -83,7 +83,7 @@ def known_zone(name: str) -> tzinfo | None:
     return None
 
 
-def cities() -> list[str]:
+def major_zone_names() -> list[str]:
     """Return the zones of large cities, and of countries."""
     return [*" ".join(_ABBREVIATIONS.values()).split(), *_windows_zones().values()]
 
@@ -100,7 +100,7 @@ def _windows_zones() -> dict[str, str]:
     return {name.lower(): zone for name, zone in win_tz.items()}
 
 
-def advice(name: str) -> str:
+def suggest_zone_name(name: str) -> str:
     """Say which IANA name to write instead of an unknown one."""
     word = " ".join(name.split()).strip("\"'").replace("\N{MINUS SIGN}", "-")
     if offset := _OFFSET_PATTERN.fullmatch(word.upper().replace(" ", "")):
@@ -123,7 +123,7 @@ def _suggest_for_offset(sign: str, hours: str, minutes: str | None) -> str:
     offset = timedelta(hours=int(hours), minutes=int(minutes or 0)) * (-1 if sign == "-" else 1)
     if not offset:
         return "did you mean UTC?"
-    city = next((zone for zone in cities() if "Etc/" not in zone and _standard_offset(zone) == offset), None)
+    city = next((zone for zone in major_zone_names() if "Etc/" not in zone and _standard_offset(zone) == offset), None)
     city = f"a city's zone, such as {city}" if city else ""
     fixed = ""
     if int(minutes or 0) == 0 and timedelta(hours=-12) <= offset <= timedelta(hours=14):
@@ -153,7 +153,7 @@ _FUTURE_SAMPLE_SECONDS: Final = range(
 """Times from 2026 to 2045, when the clocks of the host and of its zone must agree."""
 
 
-def host_zone(setting: str | None, localtime: Path, timezone: Path) -> str:
+def detect_host_zone(setting: str | None, localtime: Path, timezone: Path) -> str:
     """Return a host's time zone by the rules of the C library: ``setting`` is its variable TZ, and ``localtime`` the
     file /etc/localtime. Without both, the zone is the one named in the file /etc/timezone (``timezone``), else UTC.
 
@@ -168,7 +168,7 @@ def host_zone(setting: str | None, localtime: Path, timezone: Path) -> str:
         return "UTC"
     if setting.startswith("/"):
         return _name_from_file(Path(setting), configured_name)
-    return setting if known_zone(setting) else _name_from_rule(setting, source)
+    return setting if load_zone(setting) else _name_from_rule(setting, source)
 
 
 def _read_zone_name(path: Path) -> str:
@@ -184,7 +184,7 @@ def _name_from_file(path: Path, configured_name: str) -> str:
     """Return the zone name of a file such as /etc/localtime, from the target of the link or else from the content.
     ``configured_name`` is preferred if several names fit."""
     name = os.path.realpath(path).rpartition("zoneinfo/")[2].removeprefix("posix/")
-    known = known_zone(name)
+    known = load_zone(name)
     # In a container, a file mounted over /etc/localtime may replace the one that it links to, usually UTC's.
     if known is not None and (known is not UTC or not path.exists()):
         return name
@@ -212,14 +212,14 @@ def _name_from_rule(text: str, source: str) -> str:
             f"TZ={text} looks like UTC{match[1] or '+'}{hours}, but programs read it as UTC{sign}{hours}: set TZ to"
             f" Etc/GMT-{hours} for UTC+{hours}, or to Etc/GMT+{hours} for UTC-{hours}"
         )
-    rules = clock_of(text)
+    rules = zone_from_posix_rule(text)
     name = None if rules is None else _find_matching_zone(rules, "", _FUTURE_SAMPLE_SECONDS)
     if name is None:
-        raise _unknown_zone_error(f"{source} says {text[:64]!r}: {advice(text[:64])}")
+        raise _unknown_zone_error(f"{source} says {text[:64]!r}: {suggest_zone_name(text[:64])}")
     return name
 
 
-def clock_of(rule: str) -> ZoneInfo | None:
+def zone_from_posix_rule(rule: str) -> ZoneInfo | None:
     """Return the zone that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``, or None for an invalid rule."""
     # ZoneInfo only reads a rule as the footer of a TZif file, so this builds a minimal one.
     head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 1, 4) + bytes(6) + b"UTC\0"
@@ -229,7 +229,7 @@ def clock_of(rule: str) -> ZoneInfo | None:
         return None
 
 
-def rule_of(name: str) -> str:
+def posix_rule_of(name: str) -> str:
     """Return the rule that a known zone follows from now on, which is the last line of its file; "" for UTC."""
     if name in _UTC_NAMES:
         return ""
@@ -239,9 +239,9 @@ def rule_of(name: str) -> str:
 
 
 @functools.lru_cache(maxsize=256)
-def is_same_clock(name: str, other: str) -> bool:
+def have_same_offsets(name: str, other: str) -> bool:
     """Return whether two zones show the same time from 2026 on, as Europe/Berlin and Europe/Paris do."""
-    one, two = known_zone(name), known_zone(other)
+    one, two = load_zone(name), load_zone(other)
     if name == other or one is None or two is None:
         return name == other
     times = _sample_times(one) + _sample_times(two)
@@ -261,8 +261,8 @@ def _find_matching_zone(rules: ZoneInfo, configured_name: str, sample_times: Seq
     future_offsets = [(at, _offset_and_name(rules, at)[0]) for at in _sample_times(rules)]
     samples = [(at, _offset_and_name(rules, at)) for at in sample_times]
     best, best_score = None, -1
-    for name in dict.fromkeys([configured_name, *cities(), *sorted(available_timezones())]):
-        zone = known_zone(name)
+    for name in dict.fromkeys([configured_name, *major_zone_names(), *sorted(available_timezones())]):
+        zone = load_zone(name)
         if zone is None:
             continue
         matches_future = all(_offset_and_name(zone, at)[0] == expected for at, expected in future_offsets)

@@ -14,28 +14,34 @@ from typing import Any, Final, NamedTuple, cast
 
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.zone_names import advice, clock_of, find_offset_change, host_zone, known_zone
+from dkronpy.core.schedule.zone_names import (
+    detect_host_zone,
+    find_offset_change,
+    load_zone,
+    suggest_zone_name,
+    zone_from_posix_rule,
+)
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_list
-from dkronpy.core.values.times import has_offset, parse_time, rfc3339
+from dkronpy.core.values.times import format_rfc3339, has_offset, parse_time
 from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo.
 
-DAY: Final = 86_400
+DAY_SECONDS: Final = 86_400
 EPOCH_ORDINAL: Final = date(1970, 1, 1).toordinal()
 """The `date.toordinal` of 1970-01-01."""
 FIRST_SECOND: Final = 0
 """The Unix time at which schedules begin."""
 LAST_SECOND: Final = (2**63 - 1) // SECOND
 """The Unix time at which schedules end: 2262-04-11, the limit of 64-bit nanoseconds."""
-_SEARCH_RANGE_SECONDS: Final = 400 * DAY
+_SEARCH_RANGE_SECONDS: Final = 400 * DAY_SECONDS
 """The span in which to search for a change of offset: a little more than a year."""
-_SEARCH_STEP_SECONDS: Final = 5 * DAY
+_SEARCH_STEP_SECONDS: Final = 5 * DAY_SECONDS
 """The step of the search. Since 1970 no zone has changed twice within 6.9 days, and none plans to."""
 
 
-class Span(NamedTuple):
+class OffsetSpan(NamedTuple):
     """The Unix seconds [start, end) in which local time is UTC + ``offset`` seconds.
 
     At ``start``, local time jumps from ``previous_local_end`` to ``start + offset``. It jumps forward over a gap, or
@@ -44,7 +50,7 @@ class Span(NamedTuple):
     start: int
     end: int
     offset: int
-    resume: int
+    previous_local_end: int
 
 
 class Zone:
@@ -55,17 +61,21 @@ class Zone:
     def __init__(self, name: str, info: tzinfo) -> None:
         self.name: Final = name
         self._info: Final = info
-        self._spans: list[Span] = []
+        self._spans: list[OffsetSpan] = []
         fixed = info.utcoffset(None)  # This is None unless the offset never changes.
         if fixed is not None:
             offset = int(fixed.total_seconds())
-            self._spans.append(Span(FIRST_SECOND - DAY, LAST_SECOND + DAY, offset, FIRST_SECOND - DAY + offset))
-        self._last = self._spans[0] if self._spans else Span(0, 0, 0, 0)
+            self._spans.append(
+                OffsetSpan(
+                    FIRST_SECOND - DAY_SECONDS, LAST_SECOND + DAY_SECONDS, offset, FIRST_SECOND - DAY_SECONDS + offset
+                )
+            )
+        self._last = self._spans[0] if self._spans else OffsetSpan(0, 0, 0, 0)
 
     def __repr__(self) -> str:
         return f"Zone({self.name!r})"
 
-    def span(self, second: int) -> Span:
+    def span(self, second: int) -> OffsetSpan:
         """Return the span that contains ``second`` (since the epoch, FIRST_SECOND - DAY to LAST_SECOND + DAY)."""
         last = self._last
         if last.start <= second < last.end:
@@ -84,7 +94,7 @@ class Zone:
         """Return the local date and time at ``ns``, truncated to microseconds."""
         return datetime.fromtimestamp(ns // SECOND, self._info).replace(microsecond=ns // 1_000 % 1_000_000)
 
-    def replaced(self, second: int) -> int | None:
+    def next_zone_switch(self, second: int) -> int | None:
         """Return the next second at which the cluster's default zone is switched to another one, if there is any."""
         del second
         return None
@@ -96,7 +106,7 @@ class Zone:
     def to_utc(self, local: int) -> int:
         """Return the first second (since the epoch) at which the local clock shows ``local``, or at which it has just
         skipped it."""
-        span = self.span(min(max(local - 2 * DAY, 0), LAST_SECOND))
+        span = self.span(min(max(local - 2 * DAY_SECONDS, 0), LAST_SECOND))
         while local >= span.end + span.offset:
             span = self.span(span.end)
         return max(local - span.offset, span.start)
@@ -106,7 +116,7 @@ class Zone:
         assert offset is not None
         return int(offset.total_seconds())
 
-    def _find_span(self, second: int) -> Span:
+    def _find_span(self, second: int) -> OffsetSpan:
         """Search in steps for the changes of offset around ``second``, then locate them by bisection."""
         offset = self._offset(second)
         low = high = second
@@ -119,25 +129,25 @@ class Zone:
         before, after = self._offset(low - step), self._offset(high + step)
         start = min(low + step, second) if before == offset else find_offset_change(self._info, low - step, low)
         end = high + 1 if after == offset else find_offset_change(self._info, high, high + step)
-        return Span(start, end, offset, start + self._offset(start - 1))
+        return OffsetSpan(start, end, offset, start + self._offset(start - 1))
 
 
 @functools.cache
-def zone(name: str) -> Zone:
+def get_zone(name: str) -> Zone:
     """Return the zone with an IANA name such as ``Europe/Berlin``. Raises ScheduleError, which suggests the name that
     was meant."""
-    if (known := known_zone(name)) is None:
-        raise ScheduleError(f"unknown time zone {name[:64]!r}: {advice(name[:64])}", field="timezone")
+    if (known := load_zone(name)) is None:
+        raise ScheduleError(f"unknown time zone {name[:64]!r}: {suggest_zone_name(name[:64])}", field="timezone")
     return Zone(name, known)
 
 
-HOST_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
+HOST_ZONE_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
 """The files that set the zone of a host."""
 
 
-def present_zone() -> str:
+def read_host_zone() -> str:
     """Return the name of the time zone that this host has now. Raises ScheduleError."""
-    return host_zone(os.environ.get("TZ"), *HOST_FILES)
+    return detect_host_zone(os.environ.get("TZ"), *HOST_ZONE_FILES)
 
 
 @functools.cache
@@ -145,7 +155,7 @@ def local_zone() -> str:
     """Return the name of this host's time zone, which is UTC if nothing sets it. Reads it only once.
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name. Servers do not start then."""
-    return present_zone()
+    return read_host_zone()
 
 
 # ---- The default zone. On a server it is the cluster's zone, and is updated whenever the stored setting changes.
@@ -162,7 +172,7 @@ class _SwitchedZone(Zone):
         self._before: Final = before
         self._since: Final = since
 
-    def span(self, second: int) -> Span:
+    def span(self, second: int) -> OffsetSpan:
         since = self._since
         if second < since:
             span = self._before.span(second)
@@ -170,30 +180,30 @@ class _SwitchedZone(Zone):
         span = super().span(second)
         if span.start > since:
             return span
-        return span._replace(start=since, resume=max(span.resume, since + span.offset))
+        return span._replace(start=since, previous_local_end=max(span.previous_local_end, since + span.offset))
 
     def at(self, ns: TimeNs) -> datetime:
         return self._before.at(ns) if ns // SECOND < self._since else super().at(ns)
 
-    def replaced(self, second: int) -> int | None:
-        return (self._before.replaced(second) or self._since) if second < self._since else None
+    def next_zone_switch(self, second: int) -> int | None:
+        return (self._before.next_zone_switch(second) or self._since) if second < self._since else None
 
 
 _cluster_zone: Zone | None = None
 
 
-def share_zone(record: ClusterZone | None) -> None:
+def set_default_zone(record: ClusterZone | None) -> None:
     """Make a cluster's zone the default of this process; None stands for this host's."""
     global _cluster_zone
     _cluster_zone = None if record is None else _zone_from_periods(record.periods)
 
 
 @contextlib.contextmanager
-def shared_zone(record: ClusterZone | None) -> Generator[None]:
+def override_default_zone(record: ClusterZone | None) -> Generator[None]:
     """Make a cluster's zone the default within the block. Don't await there, or other tasks would see it."""
     global _cluster_zone
     before = _cluster_zone
-    share_zone(record)
+    set_default_zone(record)
     try:
         yield
     finally:
@@ -202,22 +212,22 @@ def shared_zone(record: ClusterZone | None) -> Generator[None]:
 
 def default_zone() -> Zone:
     """Return the cluster's zone, or this host's if there is none. It is the same object until it changes."""
-    return _cluster_zone or zone(local_zone())
+    return _cluster_zone or get_zone(local_zone())
 
 
 def zone_or_default(name: str) -> Zone:
     """Return the zone with this name; for "" the default one. Raises ScheduleError."""
-    return zone(name) if name else default_zone()
+    return get_zone(name) if name else default_zone()
 
 
 @functools.lru_cache(maxsize=64)
 def _zone_from_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
     earlier, last = periods[:-1], periods[-1]
-    known = known_zone(last.name)
-    info = known or clock_of(last.rule) or UTC
+    known = load_zone(last.name)
+    info = known or zone_from_posix_rule(last.rule) or UTC
     if earlier:
         return _SwitchedZone(_zone_from_periods(earlier), last.since // SECOND, last.name, info)
-    return zone(last.name) if known else Zone(last.name, info)
+    return get_zone(last.name) if known else Zone(last.name, info)
 
 
 def zone_or_utc(name: str) -> Zone:
@@ -225,7 +235,7 @@ def zone_or_utc(name: str) -> Zone:
     try:
         return zone_or_default(name)
     except ScheduleError:
-        return zone("UTC")
+        return get_zone("UTC")
 
 
 # ---- Adds the offset of the right time zone to times that users write without one.
@@ -236,7 +246,7 @@ _FIELDS_WITH_TIMES: Final = (*(field for field, _ in _TIME_FIELDS), "blackouts")
 _BLACKOUT_TIME_FIELDS: Final = (("start", False), ("end", True))
 
 
-def with_offsets(data: object) -> object:
+def add_time_offsets(data: object) -> object:
     """Return the JSON object of a job, calendar, trigger or backfill with its times in RFC 3339. These include
     the times of its blackouts.
 
@@ -287,7 +297,7 @@ def _resolve_times(
             text, zone_name = zone_suffix.groups()
         try:
             time_zone = zone_or_default(zone_name if isinstance(zone_name, str) else "")
-            record = {**record, field: rfc3339(parse_time(text, time_zone.to_utc, end=end))}
+            record = {**record, field: format_rfc3339(parse_time(text, time_zone.to_utc, end=end))}
         except ScheduleError as error:
             zone_field = f"{path}timezone" if record.get("timezone") else "timezone"
             errors.append((f"{path}{field}" if zone_suffix else zone_field, str(error)))

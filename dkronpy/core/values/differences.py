@@ -9,7 +9,7 @@ from typing import Any, Final, cast
 
 import msgspec
 
-MAX_VALUES: Final = 6000
+MAX_CHANGES_BYTES: Final = 6000
 """The limit for an event's values as JSON, so that the event fits into the 8 KB that syslog daemons accept."""
 MASK: Final = "***"
 _ELLIPSIS: Final = "…"
@@ -36,28 +36,28 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     new: Any
 
 
-def concealed(values: Mapping[str, Any]) -> dict[str, Concealed]:
+def conceal_values(values: Mapping[str, Any]) -> dict[str, Concealed]:
     """Mark all values as secret, so that an audit event only stores their names."""
     return {name: Concealed(value) for name, value in values.items()}
 
 
-def differences(old: FieldValues | None, new: FieldValues | None) -> tuple[tuple[Difference, ...], bool]:
+def diff_for_audit(old: FieldValues | None, new: FieldValues | None) -> tuple[tuple[Difference, ...], bool]:
     """Return the fields that differ, and whether any were shortened or left out. None stands for an absent object."""
-    before, after = (dict(by_path(values or {})) for values in (old, new))
+    before, after = (dict(flatten_fields(values or {})) for values in (old, new))
     changes = [
         Difference(field, _to_json_value(before.get(field)), _to_json_value(after.get(field)))
         for field in {**before, **after}
         if before.get(field) != after.get(field)
         and not (before.get(field) in _EMPTY_VALUES and after.get(field) in _EMPTY_VALUES)
     ]
-    return (tuple(changes), False) if _json_size(changes) <= MAX_VALUES else (_shrink_to_limit(changes), True)
+    return (tuple(changes), False) if _json_size(changes) <= MAX_CHANGES_BYTES else (_shrink_to_limit(changes), True)
 
 
-def by_path(values: FieldValues, prefix: str = "") -> Iterator[tuple[str, Any]]:
+def flatten_fields(values: FieldValues, prefix: str = "") -> Iterator[tuple[str, Any]]:
     """Yield each value that is not an object itself, with its path."""
     for name, value in values.items():
         if isinstance(value, dict):
-            yield from by_path(cast("FieldValues", value), f"{prefix}{name}.")
+            yield from flatten_fields(cast("FieldValues", value), f"{prefix}{name}.")
         else:
             yield prefix + name, value
 
@@ -75,7 +75,7 @@ def _json_size(value: object) -> int:
 
 
 def _shrink_to_limit(changes: list[Difference]) -> tuple[Difference, ...]:
-    available_bytes, kept = MAX_VALUES - 1, dict[str, Difference]()
+    available_bytes, kept = MAX_CHANGES_BYTES - 1, dict[str, Difference]()
     for index, change in enumerate(sorted(changes, key=_json_size)):
         share = min(available_bytes, max(available_bytes // (len(changes) - index), _MIN_FIELD_BYTES)) - 1
         short = change if _json_size(change) <= share else _shorten(change, share)

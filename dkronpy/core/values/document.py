@@ -14,8 +14,8 @@ import msgspec
 from pydantic import GetCoreSchemaHandler, ValidationError
 from pydantic_core import CoreSchema, ErrorDetails, core_schema
 
-from dkronpy.core.values.differences import by_path
-from dkronpy.core.values.scalars import as_choice, as_list, as_number, as_switch, as_text, as_whole, kind
+from dkronpy.core.values.differences import flatten_fields
+from dkronpy.core.values.scalars import as_bool, as_choice, as_int, as_list, as_number, as_text, describe_type
 
 # ---- Turns pydantic's errors into messages for users.
 
@@ -67,7 +67,7 @@ def _format_error(problem: ErrorDetails) -> str:
     if problem["type"] in _ERRORS_WITH_TYPE:
         value = problem["input"]
         shown = as_text(value) if problem["type"] in _ERRORS_WITH_VALUE else None
-        text += f", not {repr(shown[:40]) if isinstance(shown, str) else kind(value)}"
+        text += f", not {repr(shown[:40]) if isinstance(shown, str) else describe_type(value)}"
     return f'{text}: write "" for an empty one, or remove it' if text == _NULL_STRING_MESSAGE else text
 
 
@@ -78,7 +78,7 @@ def _format_error(problem: ErrorDetails) -> str:
 # where the string below a field is its description, and the client's `Job`.
 
 
-class Shown(NamedTuple):
+class FormatWith(NamedTuple):
     """Annotates a field's type with the function that turns the stored value into what users write."""
 
     write: Callable[[Any], Any]
@@ -92,14 +92,14 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A record that users write as a JSON object. Unknown keys are ignored, and null means "not given"."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Turn a short form, such as a name alone, into an object."""
         return data
 
     def check(self) -> None:
         """Raise ValueError if the fields contradict each other."""
 
-    def document(self) -> dict[str, Any]:
+    def to_document(self) -> dict[str, Any]:
         """Return the fields that users may write, as they write them. The values are shared: don't change them."""
         defaults, writers = _defaults_and_writers(type(self))
         document = {**defaults}
@@ -113,10 +113,10 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @classmethod
     def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
         """Tell pydantic how to read the record from an object."""
-        names = {field.encode_name: field.name for field in written_fields(cls)}
+        names = {field.encode_name: field.name for field in writable_fields(cls)}
 
         def prepare_input(data: Any) -> Any:
-            data = cls.expanded(data)
+            data = cls.expand_shorthand(data)
             if not isinstance(data, dict):
                 return data
             return {key: value for key, value in cast("dict[Any, Any]", data).items() if value is not None}
@@ -130,7 +130,7 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             field.encode_name: core_schema.typed_dict_field(
                 _add_coercions(handler.generate_schema(field.type)), required=field.required
             )
-            for field in written_fields(cls)
+            for field in writable_fields(cls)
         }
         config = core_schema.CoreConfig(strict=True)
         object_schema = core_schema.typed_dict_schema(fields, config=config, extra_behavior="ignore")
@@ -141,8 +141,8 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 _CONVERTERS: Final[dict[str, Callable[[Any], Any]]] = {
     "str": as_text,
-    "bool": as_switch,
-    "int": as_whole,
+    "bool": as_bool,
+    "int": as_int,
     "float": as_number,
     "tuple": as_list,
     "definition-ref": as_choice,  # an enumeration
@@ -161,7 +161,7 @@ def _add_coercions(schema: Any) -> Any:
 
 
 @functools.cache
-def written_fields(record: type[Document]) -> tuple[msgspec.structs.FieldInfo, ...]:
+def writable_fields(record: type[Document]) -> tuple[msgspec.structs.FieldInfo, ...]:
     """Return the fields that users may write, in order."""
     return tuple(field for field in msgspec.structs.fields(record) if READ_ONLY not in _metadata(field.type))
 
@@ -176,7 +176,7 @@ def _defaults_and_writers(record: type[Document]) -> tuple[dict[str, Any], dict[
     name and the function that formats its value."""
     defaults: dict[str, Any] = {}
     writers: dict[str, tuple[str, _Write]] = {}
-    for field in written_fields(record):
+    for field in writable_fields(record):
         write = _find_writer(field.type)
         writers[field.encode_name] = field.name, write
         default = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
@@ -191,7 +191,7 @@ def _metadata(type: Any) -> tuple[Any, ...]:
 def _find_writer(type: Any) -> _Write:
     """Return the function that turns a stored value of this type into a JSON value; None if it already is one."""
     for annotation in reversed(_metadata(type)):
-        if isinstance(annotation, Shown):
+        if isinstance(annotation, FormatWith):
             return annotation.write
     origin: object = get_origin(type)
     if origin is Annotated:
@@ -205,7 +205,7 @@ def _find_writer(type: Any) -> _Write:
     if origin is dict or type is Any:
         return None
     if issubclass(type, Document):
-        return type.document
+        return type.to_document
     return (lambda value: value.value) if issubclass(type, Enum) else None
 
 
@@ -214,7 +214,7 @@ def _find_writer(type: Any) -> _Write:
 _MISSING: Final = object()
 
 
-def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[Any]:
+def diff_documents(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[Any]:
     """Return the fields that differ between two documents as {field, old, new}. Nested fields have dotted names; a
     missing value is null. Without an old document, return the fields that differ from the defaults."""
     base = defaults if old is None else old
@@ -232,4 +232,4 @@ def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults:
 
 
 def _flatten(document: Mapping[str, Any]) -> dict[str, Any]:
-    return {path: value for path, value in by_path(document) if value is not None}
+    return {path: value for path, value in flatten_fields(document) if value is not None}

@@ -8,17 +8,17 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.core.values.scalars import as_text, kind
+from dkronpy.core.values.scalars import as_text, describe_type
 
 # ---- `{{secret: NAME}}` in a text stands for the value of a secret.
 
 _PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
 
-OPTIONS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
+OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
 """The options that may contain placeholders, by executor. For any other executor, all options may."""
 
 
-def placeholder(name: str) -> str:
+def secret_placeholder(name: str) -> str:
     return f"{{{{secret: {name}}}}}"
 
 
@@ -26,22 +26,24 @@ def as_placeholder(value: Any) -> Any:
     """Return the placeholder for an object such as `{secret: NAME}`, and anything else as it is."""
     if isinstance(value, dict) and len(fields := cast("dict[str, object]", value)) == 1:
         name = fields.get("secret")
-        return placeholder(name) if isinstance(name, str) else value
+        return secret_placeholder(name) if isinstance(name, str) else value
     return value
 
 
-def secrets_in(text: str) -> list[str]:
+def find_secret_names(text: str) -> list[str]:
     """Return the names of the secrets that a text needs."""
     return _PLACEHOLDER_PATTERN.findall(text) if "{{" in text else []
 
 
-def without_placeholders(text: str, instead: str = "") -> str:
-    return _PLACEHOLDER_PATTERN.sub(instead, text) if "{{" in text else text
+def without_placeholders(text: str, replacement: str = "") -> str:
+    return _PLACEHOLDER_PATTERN.sub(replacement, text) if "{{" in text else text
 
 
 def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
     """Return the options of an `executor_config` that may name secrets."""
-    options = {name: config[name] for name in OPTIONS.get(executor, config) if "{{" in config.get(name, "")}
+    options = {
+        name: config[name] for name in OPTIONS_WITH_SECRETS.get(executor, config) if "{{" in config.get(name, "")
+    }
     if executor == "http" and not is_url_with_secrets(options.get("url", "")):
         options.pop("url", None)
     return options
@@ -51,15 +53,15 @@ def is_url_with_secrets(url: str) -> bool:
     """Return whether the URL of an `http` job names secrets."""
     # Only the spelling with a space counts. Releases up to 0.2.0 stored `{{secret:NAME}}` in a URL without checking who
     # may use the secret, but they rejected URLs with spaces.
-    return "{{secret: " in url and bool(secrets_in(url))
+    return "{{secret: " in url and bool(find_secret_names(url))
 
 
-def with_usual_placeholders(text: str) -> str:
+def normalize_placeholders(text: str) -> str:
     """Return the text with every placeholder spelled as `{{secret: NAME}}`."""
-    return _PLACEHOLDER_PATTERN.sub(lambda match: placeholder(match[1]), text) if "{{" in text else text
+    return _PLACEHOLDER_PATTERN.sub(lambda match: secret_placeholder(match[1]), text) if "{{" in text else text
 
 
-def filled(text: str, secrets: Mapping[str, str]) -> str:
+def fill_placeholders(text: str, secrets: Mapping[str, str]) -> str:
     """Return the text with the secrets' values. Raises KeyError for a secret that is not in `secrets`."""
     return _PLACEHOLDER_PATTERN.sub(lambda match: secrets[match[1]], text) if "{{" in text else text
 
@@ -102,7 +104,7 @@ def as_env(value: Any) -> Any:
     `[{name: A, value: 1}]`. `{A: {secret: NAME}}` becomes a placeholder. Return anything else as it is. Raises
     ValueError."""
     if isinstance(value, str):
-        return parse_environment(environment_text(value)) if value.strip() else {}
+        return parse_environment(format_environment(value)) if value.strip() else {}
     if isinstance(value, dict):
         return {name: as_placeholder(text) for name, text in cast("dict[str, Any]", value).items()}
     if not isinstance(value, list):
@@ -116,7 +118,7 @@ def as_env(value: Any) -> Any:
     return variables
 
 
-def environment_text(value: Any) -> str:
+def format_environment(value: Any) -> str:
     """Return a job's `env` as text that `parse_environment` reads on every node. Raises ValueError."""
     if isinstance(value, str):
         if value.lstrip()[:1] == "{":
@@ -124,13 +126,13 @@ def environment_text(value: Any) -> str:
         return _join_lines(value) if "\n" in value or value.rstrip()[-1:] == "," else value
     variables = as_env(value)
     if not isinstance(variables, dict):
-        raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {kind(value)}")
+        raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {describe_type(value)}")
     env: dict[str, str] = {}
     for name, item in cast("dict[str, Any]", variables).items():
         text = as_text(item)
         if not isinstance(text, str):
             fix = 'write "" for an empty one' if item is None else "write a single value"
-            raise ValueError(f"{name[:80]} must be a string, not {kind(item)}: {fix}")
+            raise ValueError(f"{name[:80]} must be a string, not {describe_type(item)}: {fix}")
         env[name] = text
     return msgspec.json.encode(env).decode()
 
@@ -140,12 +142,12 @@ def _stringify_json_values(text: str) -> str:
     try:
         if all(isinstance(value, str) for value in msgspec.json.decode(text).values()):
             return text
-        return environment_text(_FLOATS_AS_TEXT_DECODER.decode(text))
+        return format_environment(_FLOATS_AS_TEXT_DECODER.decode(text))
     except (msgspec.DecodeError, RecursionError):
         return text  # `parse_environment` says what is wrong
 
 
-def env_mistakes(text: str) -> list[str]:
+def find_env_mistakes(text: str) -> list[str]:
     """Return messages about likely mistakes in a job's `env`, each with its fix."""
     mistakes: list[str] = []
     env = parse_environment(text) if text else {}
@@ -181,7 +183,7 @@ def _parse_list_item(item: object) -> Iterator[tuple[str, object]]:
         yield match[1], match[2]
         return
     if not isinstance(item, dict):
-        raise ValueError(f"must list variables such as A=1, not {kind(item)}")
+        raise ValueError(f"must list variables such as A=1, not {describe_type(item)}")
     fields = cast("dict[str, object]", item)
     if "name" not in fields:
         yield from fields.items()

@@ -17,10 +17,10 @@ from pydantic import (
     WithJsonSchema,
 )
 
-from dkronpy.core.values.document import Document, Shown, field_errors
+from dkronpy.core.values.document import Document, FormatWith, field_errors
 from dkronpy.core.values.environment import as_env
-from dkronpy.core.values.scalars import as_text, kind
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.scalars import as_text, describe_type
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import (
     SECOND,
     DurationNs,
@@ -32,13 +32,13 @@ from dkronpy.core.values.units import (
     parse_size,
 )
 
-MAX_NAME: Final = 64
-MAX_TEXT: Final = 1000
+MAX_NAME_CHARS: Final = 64
+MAX_TEXT_CHARS: Final = 1000
 """The most characters in short texts and keys."""
-MAX_VALUE: Final = 100_000
+MAX_VALUE_CHARS: Final = 100_000
 """The most characters in one value of `executor_config`, `processors` or `metadata`."""
-MAX_ENTRIES: Final = 100
-MAX_WAIT: Final = parse_duration("3650d")
+MAX_MAP_ENTRIES: Final = 100
+MAX_DURATION_NS: Final = parse_duration("3650d")
 _ASCII_NAME_PATTERN: Final = re.compile(r"[a-z0-9_-]{1,64}")
 _GROUP_NAME_PATTERN: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
 _ENV_NAME_PATTERN: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
@@ -60,8 +60,8 @@ def check_name(name: str) -> str:
         return name
     if not name:
         raise ValueError("is empty: a job needs a name")
-    if len(name) > MAX_NAME:
-        raise ValueError(f"has {len(name)} characters: at most {MAX_NAME} are allowed")
+    if len(name) > MAX_NAME_CHARS:
+        raise ValueError(f"has {len(name)} characters: at most {MAX_NAME_CHARS} are allowed")
     for character in name:
         if not (character in "0123456789_-" or unicodedata.category(character) == "Ll"):
             raise ValueError(f"contains illegal character {character!r}: use lower-case letters, digits, '_' and '-'")
@@ -71,7 +71,9 @@ def check_name(name: str) -> str:
 def check_group_name(name: str) -> str:
     """Return the name if it is valid for a concurrency group, by the dsari scheduler's rules. Raises ValueError."""
     if not _GROUP_NAME_PATTERN.fullmatch(name) or name in (".", ".."):
-        raise ValueError(f"{name[:MAX_NAME]!r} can't name a group: use 1 to 64 letters, digits, spaces and . _ - + : @")
+        raise ValueError(
+            f"{name[:MAX_NAME_CHARS]!r} can't name a group: use 1 to 64 letters, digits, spaces and . _ - + : @"
+        )
     return name
 
 
@@ -93,10 +95,10 @@ def _duration_validator(parse: Callable[[str], DurationNs]) -> BeforeValidator:
     def read(value: Any) -> DurationNs:
         text = as_text(value)
         if not isinstance(text, str) or isinstance(value, bool):
-            raise ValueError(f"must be a duration, such as 30s or 1h30m, not {kind(value)}")
+            raise ValueError(f"must be a duration, such as 30s or 1h30m, not {describe_type(value)}")
         ns = parse(text)
-        if ns > MAX_WAIT:
-            raise ValueError(f"{text!r} is too long: at most {format_duration(MAX_WAIT)}")
+        if ns > MAX_DURATION_NS:
+            raise ValueError(f"{text!r} is too long: at most {format_duration(MAX_DURATION_NS)}")
         return ns
 
     return BeforeValidator(read)
@@ -110,40 +112,40 @@ def _check_whole_seconds(ns: DurationNs) -> DurationNs:
 
 def _parse_time_field(value: Any) -> TimeNs | None:
     if not isinstance(value, str):
-        raise ValueError(f"must be a time as a string, such as 2026-12-24T18:00:00Z, not {kind(value)}")
+        raise ValueError(f"must be a time as a string, such as 2026-12-24T18:00:00Z, not {describe_type(value)}")
     return (parse_rfc3339(value) or None) if value else None
 
 
 def _format_time_field(ns: TimeNs | None) -> str | None:
-    return None if ns is None else rfc3339(ns)
+    return None if ns is None else format_rfc3339(ns)
 
 
 def _parse_size_field(value: Any) -> int:
     text = as_text(value)
     if not isinstance(text, str) or isinstance(value, bool):
-        raise ValueError(f"must be a size, such as 500MB, not {kind(value)}")
+        raise ValueError(f"must be a size, such as 500MB, not {describe_type(value)}")
     return parse_size(text)
 
 
 Name = Annotated[
     str,
     AfterValidator(check_name),
-    WithJsonSchema({"type": "string", "minLength": 1, "maxLength": MAX_NAME, "pattern": "^[a-z0-9_-]+$"}),
+    WithJsonSchema({"type": "string", "minLength": 1, "maxLength": MAX_NAME_CHARS, "pattern": "^[a-z0-9_-]+$"}),
 ]
-Text = Annotated[str, Field(max_length=MAX_TEXT)]
+Text = Annotated[str, Field(max_length=MAX_TEXT_CHARS)]
 LongText = Annotated[str, Field(max_length=20_000)]
-Key = Annotated[str, Field(min_length=1, max_length=MAX_TEXT)]
-Value = Annotated[str, Field(max_length=MAX_VALUE)]
+MapKey = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_CHARS)]
+Value = Annotated[str, Field(max_length=MAX_VALUE_CHARS)]
 EnvName = Annotated[
     str,
-    Field(max_length=MAX_TEXT),
+    Field(max_length=MAX_TEXT_CHARS),
     AfterValidator(check_env_name),
-    WithJsonSchema({"type": "string", "maxLength": MAX_TEXT, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"}),
+    WithJsonSchema({"type": "string", "maxLength": MAX_TEXT_CHARS, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"}),
 ]
-EnvValue = Annotated[str, Field(max_length=MAX_TEXT), AfterValidator(check_env_value)]
-Texts = Annotated[dict[Key, Text], Field(max_length=MAX_ENTRIES)]
-Values = Annotated[dict[Key, Value], Field(max_length=MAX_ENTRIES)]
-Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_ENTRIES), BeforeValidator(as_env)]
+EnvValue = Annotated[str, Field(max_length=MAX_TEXT_CHARS), AfterValidator(check_env_value)]
+TextMap = Annotated[dict[MapKey, Text], Field(max_length=MAX_MAP_ENTRIES)]
+ValueMap = Annotated[dict[MapKey, Value], Field(max_length=MAX_MAP_ENTRIES)]
+Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_MAP_ENTRIES), BeforeValidator(as_env)]
 """Environment variables: an object, or a list or text with them."""
 GroupName = Annotated[
     str,
@@ -151,17 +153,17 @@ GroupName = Annotated[
     WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME_PATTERN.pattern}$"}),
 ]
 _STRING_SCHEMA: Final = WithJsonSchema({"type": "string"})
-Duration = Annotated[DurationNs, _duration_validator(parse_period), Shown(format_duration), _STRING_SCHEMA]
+Duration = Annotated[DurationNs, _duration_validator(parse_period), FormatWith(format_duration), _STRING_SCHEMA]
 """A duration that users write as text with units, such as 1h30m."""
-Seconds = Annotated[DurationNs, _duration_validator(parse_duration), Shown(format_duration), _STRING_SCHEMA]
+Seconds = Annotated[DurationNs, _duration_validator(parse_duration), FormatWith(format_duration), _STRING_SCHEMA]
 """A duration for which a number without a unit means seconds."""
 WholeSeconds = Annotated[Seconds, AfterValidator(_check_whole_seconds)]
-Size = Annotated[int, BeforeValidator(_parse_size_field), Shown(format_size), _STRING_SCHEMA]
+Size = Annotated[int, BeforeValidator(_parse_size_field), FormatWith(format_size), _STRING_SCHEMA]
 """Text such as 500MB, stored in bytes."""
 Time = Annotated[
     TimeNs | None,
     BeforeValidator(_parse_time_field),
-    Shown(_format_time_field),
+    FormatWith(_format_time_field),
     WithJsonSchema({"type": "string", "format": "date-time", "nullable": True}),
 ]
 """RFC 3339 text, stored in ns since the epoch. An empty text and Go's zero time mean "not given"."""
@@ -176,7 +178,7 @@ List = Annotated[tuple[_T, ...], Field(strict=False)]
 _S = TypeVar("_S", bound=Document)
 
 
-def validated(model: type[_S], data: object) -> _S:
+def parse_document(model: type[_S], data: object) -> _S:
     """Read a record from a decoded JSON object. Raises SpecError with every problem."""
     try:
         return _build_validator(model)(data)

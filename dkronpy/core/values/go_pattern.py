@@ -22,12 +22,12 @@ class Pattern(Protocol):
         """Return the first match, or None."""
 
 
-def found(expression: str, text: str) -> bool:
+def matches_go_pattern(expression: str, text: str) -> bool:
     """Return whether the expression matches anywhere in the text. Raises PatternError."""
-    return compiled(expression).search(text) is not None
+    return compile_go_pattern(expression).search(text) is not None
 
 
-def compiled(expression: str) -> Pattern:
+def compile_go_pattern(expression: str) -> Pattern:
     """Compile an expression with RE2. Raises PatternError."""
     import re2  # Imported late, because few clusters ever need it.
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from dkronpy.core.values.environment import without_placeholders
 
-HINT: Final = re.compile(
+PASSWORD_HINT_PATTERN: Final = re.compile(
     r"pass|pwd|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_|curl|mysql"
 )
 """A fast pre-check: the lower-case name or text of every secret that this module recognises matches it."""

@@ -28,7 +28,7 @@ _TYPE_DESCRIPTIONS: Final[dict[type, str]] = {
 }
 
 
-def kind(value: object) -> str:
+def describe_type(value: object) -> str:
     """Describe the type of a decoded JSON value."""
     return next((description for type, description in _TYPE_DESCRIPTIONS.items() if isinstance(value, type)), "null")
 
@@ -42,20 +42,20 @@ def as_text(value: Any) -> Any:
     return str(value) if isinstance(value, (int, float)) else value
 
 
-def text_of(value: object) -> str | None:
+def scalar_text(value: object) -> str | None:
     """Return the text of a string, number or boolean, as it was written; None for anything else."""
     text = as_text(value)
     return text if isinstance(text, str) else None
 
 
-def as_switch(value: Any) -> Any:
+def as_bool(value: Any) -> Any:
     """Return the boolean for a text or number such as `yes` or 1, and anything else as it is."""
     if isinstance(value, str):
         return _BOOLEAN_WORDS.get(value.strip().lower(), value)
     return bool(value) if type(value) is int and value in (0, 1) else value
 
 
-def as_whole(value: Any) -> Any:
+def as_int(value: Any) -> Any:
     """Return the whole number for a text such as `"3"` or for `3.0`, and anything else as it is."""
     if type(value) is int:
         return value

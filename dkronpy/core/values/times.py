@@ -38,7 +38,7 @@ _MONTH_NAMES: Final = (
 )  # fmt: skip
 
 
-def rfc3339(ns: TimeNs) -> str:
+def format_rfc3339(ns: TimeNs) -> str:
     """Return the time in UTC, as `2026-01-31T12:00:00Z`, with the shortest fraction that is exact."""
     seconds, fraction = divmod(ns, SECOND)
     text = _format_second(seconds)
@@ -51,7 +51,7 @@ def _format_second(seconds: int) -> str:
 
 
 @functools.lru_cache(1024)
-def epoch_text(ns: TimeNs) -> str:
+def format_epoch_seconds(ns: TimeNs) -> str:
     """Return the time in seconds since the epoch, as the dsari scheduler passes it to runs: `1795000000.25`."""
     return str(ns / SECOND)
 

@@ -99,7 +99,7 @@ def parse_duration(text: str, *, years: bool = False) -> DurationNs:
     return total
 
 
-def parse_with_unit(text: str, *, years: bool = False) -> DurationNs:
+def parse_duration_with_unit(text: str, *, years: bool = False) -> DurationNs:
     """Read a duration like `parse_duration`, but reject numbers without a unit, except 0. Use it for values that
     users also give in minutes or days."""
     bare = text.strip()
@@ -112,7 +112,7 @@ def parse_with_unit(text: str, *, years: bool = False) -> DurationNs:
 
 def parse_period(text: str) -> DurationNs:
     """Read how long something is kept or valid, or how long ago it was: a duration with units, years among them."""
-    return parse_with_unit(text, years=True)
+    return parse_duration_with_unit(text, years=True)
 
 
 def _unknown_unit_message(quoted: str, unit: str) -> str:
@@ -123,7 +123,7 @@ def _unknown_unit_message(quoted: str, unit: str) -> str:
     return f"{quoted} is not a duration: {_FORMAT_HINT}"
 
 
-def whole_seconds(ns: DurationNs) -> str:
+def format_whole_seconds(ns: DurationNs) -> str:
     """Write a measured duration in whole seconds. A negative one, as after a clock was set back, counts as 0."""
     return format_duration(max(ns, 0) // SECOND * SECOND)
 
@@ -147,7 +147,7 @@ def format_duration(ns: DurationNs) -> str:
     return text
 
 
-def show_span(seconds: float) -> str:
+def format_approximate_duration(seconds: float) -> str:
     """Format a duration with about two significant figures: `120ms`, `3.2s`, `2h 5m`, `12d`."""
     if seconds < 0.9995:
         return f"{seconds * 1000:.0f}ms" if seconds >= 0.0005 else "<1ms"

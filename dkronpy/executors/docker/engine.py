@@ -13,7 +13,7 @@ import aiohttp
 import msgspec
 
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.docker.options import Address
+from dkronpy.executors.docker.options import EngineAddress
 
 _MAX_API_VERSION: Final = (1, 44)
 _CONNECT_TIMEOUT_SECONDS: Final = 10.0
@@ -29,14 +29,14 @@ class EngineError(Exception):
         self.status = status
 
 
-class AwayError(EngineError):
+class EngineUnreachableError(EngineError):
     """The engine does not answer. It may be restarting."""
 
 
-class Engine:
+class EngineClient:
     """A connection to an engine: `async with EngineClient(address) as engine`."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: EngineAddress) -> None:
         self._url = address.url
         # A new connection for each request: an engine may close an idle one just when it is used again.
         if address.socket:
@@ -82,42 +82,42 @@ class Engine:
                 raise EngineError(_parse_error_message(await response.read()), response.status)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             reason = str(error) or type(error).__name__
-            raise AwayError(f"the engine at {self._endpoint} does not answer: {reason}") from error
+            raise EngineUnreachableError(f"the engine at {self._endpoint} does not answer: {reason}") from error
 
     async def call(self, method: str, path: str, body: object = None, **query: str | int) -> Any:
         """Return the response's JSON, None if it is empty. Raises EngineError."""
         async with await self.open(method, path, body, headers=None, **query) as response:
-            with self.reading():
+            with self.wrap_read_errors():
                 data = await response.read()
         return msgspec.json.decode(data) if data.strip() else None
 
     @contextmanager
-    def reading(self) -> Generator[None]:
+    def wrap_read_errors(self) -> Generator[None]:
         """Raise EngineUnreachableError if the engine stops in the middle of a response."""
         try:
             yield
         except (aiohttp.ClientError, OSError) as error:
-            raise AwayError(f"the engine at {self._endpoint} broke off its answer") from error
+            raise EngineUnreachableError(f"the engine at {self._endpoint} broke off its answer") from error
 
-    async def get_when_back(self, path: str) -> Any:
+    async def get_with_retry(self, path: str) -> Any:
         """Return the JSON at a path, and wait for the engine if it is restarting. Raises EngineError."""
         deadline = time.monotonic() + _RESTART_TIMEOUT_SECONDS
         while True:
             try:
                 return await self.call("GET", path)
-            except AwayError:
+            except EngineUnreachableError:
                 if time.monotonic() > deadline:
                     raise
             await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
-    async def insist(self, method: str, path: str, **query: str | int) -> None:
+    async def call_with_retry(self, method: str, path: str, **query: str | int) -> None:
         """Repeat a request that changes a container until the engine responds, or this client is closed. It is no error
         if the container has ended or is gone by then. Raises EngineError."""
         while not self._session.closed:
             try:
                 await self.call(method, path, **query)
                 return
-            except AwayError:
+            except EngineUnreachableError:
                 await asyncio.sleep(_RETRY_DELAY_SECONDS)
             except EngineError as error:
                 if error.status in (404, 409) or "is not paused" in str(error):
@@ -161,9 +161,9 @@ _BOILERPLATE_PATTERN: Final = re.compile(
 )
 
 
-def explained(error: EngineError) -> Exception:
+def explain_start_error(error: EngineError) -> Exception:
     """Return an error that says why a container can't be created or started, and how to fix that."""
-    if isinstance(error, AwayError):
+    if isinstance(error, EngineUnreachableError):
         return error
     text = _BOILERPLATE_PATTERN.sub("", str(error))
     for hint in _START_ERROR_HINTS:

@@ -16,9 +16,9 @@ import msgspec
 from dkronpy.core.values.units import format_size
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Context, Executor, Failed
-from dkronpy.executors.docker.engine import AwayError, Engine, EngineError, explained
-from dkronpy.executors.docker.images import provide
-from dkronpy.executors.docker.options import DockerOptions, container, find_address
+from dkronpy.executors.docker.engine import EngineClient, EngineError, EngineUnreachableError, explain_start_error
+from dkronpy.executors.docker.images import ensure_image
+from dkronpy.executors.docker.options import DockerOptions, build_container_config, find_address
 from dkronpy.executors.owner import is_gone, this_run
 
 # ---- The output of a container, as the engine sends it.
@@ -31,7 +31,7 @@ _MAX_BUFFERED_BYTES: Final = 32 << 20
 """Reading stops at this limit, which is only reached if the engine can't pause the container."""
 
 
-class Frames:
+class DockerFrameDecoder:
     """Extracts the output from the frames in which the engine wraps it. The data may be split at any byte."""
 
     def __init__(self) -> None:
@@ -57,7 +57,7 @@ class Frames:
         return b"".join(pieces)
 
 
-class OutputWriter:
+class ContainerOutputWriter:
     """Writes to standard output in a thread. A write may block, and the executor must still react to signals."""
 
     def __init__(self) -> None:
@@ -65,7 +65,7 @@ class OutputWriter:
         self._task: asyncio.Task[None] | None = None
 
     @property
-    def waiting(self) -> int:
+    def buffered_bytes(self) -> int:
         return len(self._buffer)
 
     def write(self, data: bytes) -> None:
@@ -73,7 +73,7 @@ class OutputWriter:
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._write(), name="write")
 
-    async def written(self) -> None:
+    async def drain(self) -> None:
         """Wait until everything is written."""
         if self._task is not None:
             await asyncio.shield(self._task)
@@ -84,33 +84,33 @@ class OutputWriter:
             await asyncio.to_thread(write_output, data)
 
 
-async def copy(output: aiohttp.ClientResponse, engine: Engine, path: str, *, framed: bool) -> None:
+async def copy_output(output: aiohttp.ClientResponse, engine: EngineClient, path: str, *, framed: bool) -> None:
     """Copy a container's output to standard output until it ends. `path` is the container's path in the API.
 
     If standard output blocks, the container is paused. It isn't enough to stop reading, because an engine drops unread
     output 2 s after the container's end."""
-    frames, writer = Frames(), OutputWriter()
+    frames, writer = DockerFrameDecoder(), ContainerOutputWriter()
     pausing: asyncio.Task[None] | None = None
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
-        if writer.waiting > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
+        if writer.buffered_bytes > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
             pausing = asyncio.create_task(_pause_until_drained(engine, path, writer), name="hold")
-        if writer.waiting > _MAX_BUFFERED_BYTES:
-            await writer.written()
-    await writer.written()
+        if writer.buffered_bytes > _MAX_BUFFERED_BYTES:
+            await writer.drain()
+    await writer.drain()
     if pausing is not None:
         await pausing
 
 
-async def _pause_until_drained(engine: Engine, path: str, writer: OutputWriter) -> None:
+async def _pause_until_drained(engine: EngineClient, path: str, writer: ContainerOutputWriter) -> None:
     """Pause a container until its output is written."""
     try:
         await engine.call("POST", f"{path}/pause")
     except EngineError:  # it has ended, or the engine can't pause
-        await writer.written()
+        await writer.drain()
         return
-    await writer.written()
-    await engine.insist("POST", f"{path}/unpause")
+    await writer.drain()
+    await engine.call_with_retry("POST", f"{path}/unpause")
 
 
 # ---- Labels identify the run that owns a container, so that the containers of killed runs can be removed.
@@ -119,22 +119,22 @@ _SPOOL_LABEL: Final = "dkron.spool"
 _MARK_LABEL: Final = "dkron.mark"
 
 
-def labels(context: Context) -> dict[str, str]:
+def build_labels(context: Context) -> dict[str, str]:
     """Return the labels of a run's container."""
     owner = this_run()
     named = {"dkron.job": context.job, "dkron.run": context.run_id, "dkron.node": context.node}
     return {**named, _SPOOL_LABEL: owner.spool, _MARK_LABEL: owner.mark}
 
 
-async def remove_left_behind(engine: Engine) -> None:
+async def remove_orphans(engine: EngineClient) -> None:
     """Remove the containers whose runs on this node have no process any more. Raises EngineError."""
     filters = msgspec.json.encode({"label": [f"{_SPOOL_LABEL}={this_run().spool}"]}).decode()
     containers = await engine.call("GET", "/containers/json", all="true", filters=filters)
     orphans = [item["Id"] for item in containers if is_gone(item["Labels"][_MARK_LABEL])]
-    await asyncio.gather(*(remove(engine, f"/containers/{container}") for container in orphans))
+    await asyncio.gather(*(remove_container(engine, f"/containers/{container}") for container in orphans))
 
 
-async def remove(engine: Engine, path: str) -> None:
+async def remove_container(engine: EngineClient, path: str) -> None:
     """Remove the container with this path in the API, even if it runs. If that fails, a later run tries again."""
     with suppress(EngineError):
         await engine.call("DELETE", path, force="true", v="true")
@@ -148,7 +148,7 @@ _SIGKILL_EXIT_CODE: Final = 137
 class Docker(Executor[DockerOptions]):
     """Runs a container on the node, by Docker or Podman."""
 
-    _started: asyncio.Future[tuple[Engine, str]] | None = None
+    _started: asyncio.Future[tuple[EngineClient, str]] | None = None
     """Resolves to the engine and the container's API path once the container runs. None while the image is pulled."""
     _stopping = False
 
@@ -162,9 +162,9 @@ class Docker(Executor[DockerOptions]):
 
     async def run(self) -> int | None:
         try:
-            async with Engine(find_address(self.options.host, os.environ)) as engine:
-                await remove_left_behind(engine)
-                await provide(engine, self.options)
+            async with EngineClient(find_address(self.options.host, os.environ)) as engine:
+                await remove_orphans(engine)
+                await ensure_image(engine, self.options)
                 return await self._run(engine)
         except (EngineError, ValueError) as error:
             raise Failed(str(error)) from error
@@ -176,28 +176,28 @@ class Docker(Executor[DockerOptions]):
         engine, path = await self._started
         self._stopping = True
         if grace:
-            await engine.insist("POST", f"{path}/stop", t=math.ceil(grace))
+            await engine.call_with_retry("POST", f"{path}/stop", t=math.ceil(grace))
         else:
-            await engine.insist("POST", f"{path}/kill")
+            await engine.call_with_retry("POST", f"{path}/kill")
 
-    async def _run(self, engine: Engine) -> int:
+    async def _run(self, engine: EngineClient) -> int:
         """Create, run and remove the container, and return its exit code."""
         self._started = asyncio.get_running_loop().create_future()
         context = self.context
         name = self.options.name or re.sub(r"[^a-zA-Z0-9_.-]", "-", f"dkron-{context.job}-{context.run_id}")
-        body = container(self.options, context.env, labels(context))
+        body = build_container_config(self.options, context.env, build_labels(context))
         try:
             path = f"/containers/{(await engine.call('POST', '/containers/create', body, name=name))['Id']}"
         except EngineError as error:
-            raise explained(error) from error
+            raise explain_start_error(error) from error
         try:
             output = await self._start(engine, path)
             self._started.set_result((engine, path))
             return self._get_exit_code(await self._follow(engine, path, output))
         finally:
-            await remove(engine, path)
+            await remove_container(engine, path)
 
-    async def _start(self, engine: Engine, path: str) -> aiohttp.ClientResponse:
+    async def _start(self, engine: EngineClient, path: str) -> aiohttp.ClientResponse:
         """Start the container, and return its output. Attaching comes first, so that no output is missed."""
         try:
             output = await _attach(engine, path)
@@ -207,17 +207,17 @@ class Docker(Executor[DockerOptions]):
                 output.close()
                 raise
         except EngineError as error:
-            raise explained(error) from error
+            raise explain_start_error(error) from error
         return output
 
-    async def _follow(self, engine: Engine, path: str, output: aiohttp.ClientResponse) -> dict[str, Any]:
+    async def _follow(self, engine: EngineClient, path: str, output: aiohttp.ClientResponse) -> dict[str, Any]:
         """Copy the output until the container has ended, and return its state."""
         while True:
             async with output:
-                await copy(output, engine, path, framed=not self.options.tty)
-            with suppress(AwayError):
+                await copy_output(output, engine, path, framed=not self.options.tty)
+            with suppress(EngineUnreachableError):
                 await engine.call("POST", f"{path}/wait")
-            state = (await engine.get_when_back(f"{path}/json"))["State"]
+            state = (await engine.get_with_retry(f"{path}/json"))["State"]
             if not state["Running"]:
                 return state
             output = await _attach(engine, path)  # first, so that nothing is missing after the note
@@ -237,5 +237,5 @@ class Docker(Executor[DockerOptions]):
         return code
 
 
-async def _attach(engine: Engine, path: str) -> aiohttp.ClientResponse:
+async def _attach(engine: EngineClient, path: str) -> aiohttp.ClientResponse:
     return await engine.open("POST", f"{path}/attach", stream="true", stdout="true", stderr="true")

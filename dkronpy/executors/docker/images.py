@@ -16,7 +16,7 @@ import msgspec
 
 from dkronpy.core.values.units import format_size
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.docker.engine import AwayError, Engine, EngineError
+from dkronpy.executors.docker.engine import EngineClient, EngineError, EngineUnreachableError
 from dkronpy.executors.docker.options import DockerOptions
 
 # ---- A login comes from the job's options, or from a `docker login` of the user who runs the node.
@@ -26,7 +26,7 @@ _HUB_CONFIG_KEY: Final = "https://index.docker.io/v1/"
 _HUB_ALIASES: Final = ("index.docker.io", "registry-1.docker.io")
 
 
-def registry(image: str) -> str:
+def parse_registry(image: str) -> str:
     """Return the host of an image's registry."""
     host, slash, _ = image.partition("/")
     return _normalize_host(host) if slash and (host == "localhost" or "." in host or ":" in host) else _HUB_HOST
@@ -38,9 +38,9 @@ def _normalize_host(key: str) -> str:
     return _HUB_HOST if host in _HUB_ALIASES else host
 
 
-async def login(image: str, user: str, password: str, environment: Mapping[str, str]) -> str:
+async def build_auth_header(image: str, user: str, password: str, environment: Mapping[str, str]) -> str:
     """Return the value of the header X-Registry-Auth for an image, or "" if there is no login. Raises Failed."""
-    host = registry(image)
+    host = parse_registry(image)
     login = {"username": user, "password": password} if user else await _read_stored_login(host, environment)
     if not login:
         return ""
@@ -100,49 +100,49 @@ _MAX_PULL_ATTEMPTS: Final = 3
 """The attempts are limited, because the pull itself may be what crashes the engine."""
 
 
-async def provide(engine: Engine, options: DockerOptions) -> None:
+async def ensure_image(engine: EngineClient, options: DockerOptions) -> None:
     """Pull the image if the job's `pull_policy` asks for it. Raises EngineError, Failed."""
     image = options.image
     if options.pull_policy != "always" and await _has_image(engine, image):
         return
     if options.pull_policy == "never":
         raise Failed(f"this node has no image {image}, and pull_policy is never: bring it here, or write missing")
-    name = tagged(image)
-    auth = await login(name, options.registry_user, options.registry_password, os.environ)
+    name = add_default_tag(image)
+    auth = await build_auth_header(name, options.registry_user, options.registry_password, os.environ)
     try:
         for _ in range(_MAX_PULL_ATTEMPTS - 1):
-            with suppress(AwayError):
+            with suppress(EngineUnreachableError):
                 return await _pull(engine, name, auth, options.registry_user)
             print(f"dkron: the engine has stopped while it pulled {name}: waiting for it")
-            await engine.get_when_back("/version")
+            await engine.get_with_retry("/version")
         await _pull(engine, name, auth, options.registry_user)
-    except AwayError as error:
+    except EngineUnreachableError as error:
         raise Failed(f"can't pull {name}: {error}: see its log, and start it again") from error
 
 
-async def _pull(engine: Engine, image: str, auth: str, user: str) -> None:
+async def _pull(engine: EngineClient, image: str, auth: str, user: str) -> None:
     """Pull an image once. `user` is the job's `registry_user`, if any. Raises EngineUnreachableError and Failed."""
     headers = {"X-Registry-Auth": auth} if auth else {}
     try:
         async with await engine.open("POST", "/images/create", headers=headers, fromImage=image) as response:
-            with engine.reading():
+            with engine.wrap_read_errors():
                 problem = await _follow_pull(response.content, image)
-    except AwayError:
+    except EngineUnreachableError:
         raise
     except EngineError as error:
         problem = str(error)
     if problem.endswith("context canceled"):  # an engine reports this while it shuts down
-        raise AwayError("the engine has cancelled the pull")
+        raise EngineUnreachableError("the engine has cancelled the pull")
     if problem:
         raise Failed(f"can't pull {image}: {problem}: {_suggest_fix(problem, auth, user)}")
 
 
-def tagged(image: str) -> str:
+def add_default_tag(image: str) -> str:
     """Add `:latest` to an image without a tag. Otherwise some engines pull every tag."""
     return image if "@" in image or ":" in image.rpartition("/")[2] else f"{image}:latest"
 
 
-async def _has_image(engine: Engine, image: str) -> bool:
+async def _has_image(engine: EngineClient, image: str) -> bool:
     try:
         await engine.call("GET", f"/images/{image}/json")
     except EngineError as error:

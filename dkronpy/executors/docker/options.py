@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Annotated, Any, Final, Literal, NamedTuple
 from urllib.parse import urlsplit
 
-from dkronpy.core.options.shell import SH
+from dkronpy.core.options.shell import SHELL_ARGV
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Secret, Size
 from dkronpy.util.tls.outgoing import default_context
@@ -24,7 +24,7 @@ _PLAIN_PORT: Final = 2375
 _TLS_PORT: Final = 2376
 
 
-class Address(NamedTuple):
+class EngineAddress(NamedTuple):
     """Where an engine listens. `socket` is the path of a Unix socket, or empty for TCP."""
 
     url: str
@@ -44,7 +44,7 @@ def check_host(field: str, host: str) -> None:
         raise ValueError(f"{field}: {host[:80]!r} can't be used: write unix://PATH or tcp://HOST:PORT")
 
 
-def find_address(host: str, environment: Mapping[str, str]) -> Address:
+def find_address(host: str, environment: Mapping[str, str]) -> EngineAddress:
     """Return the engine's address. `host` comes first, then the environment, then the usual sockets.
 
     Raises ValueError that says what is missing."""
@@ -53,19 +53,19 @@ def find_address(host: str, environment: Mapping[str, str]) -> Address:
         field = "DOCKER_HOST" if environment.get("DOCKER_HOST") else "CONTAINER_HOST"
         host = environment.get(field, "")
     if not host:
-        return Address("http://engine", _find_default_socket(environment))
+        return EngineAddress("http://engine", _find_default_socket(environment))
     check_host(field, host)
     if host.startswith("unix:"):
         path = urlsplit(host).path
         if problem := _find_socket_problem(path):
             raise ValueError(f"{field}: {problem}")
-        return Address("http://engine", path)
+        return EngineAddress("http://engine", path)
     secure = host.startswith("https:") or (host.startswith("tcp:") and bool(environment.get("DOCKER_TLS_VERIFY")))
     parts = urlsplit(host)
     url = f"http{'s' if secure else ''}://{parts.netloc.removesuffix(':')}"
     if parts.scheme == "tcp" and parts.port is None:
         url += f":{_TLS_PORT if secure else _PLAIN_PORT}"
-    return Address(url, tls=_load_tls_context(environment) if secure else None)
+    return EngineAddress(url, tls=_load_tls_context(environment) if secure else None)
 
 
 def _find_default_socket(environment: Mapping[str, str]) -> str:
@@ -144,7 +144,7 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
         if self.shell and self.entrypoint:
             raise ValueError("entrypoint: can't be combined with shell, which replaces it: begin the command with it")
         for volume in filter(_is_literal, self.volumes):
-            mount(volume)
+            parse_mount(volume)
         if 0 < self.mem_limit < _MIN_MEMORY_BYTES:
             raise ValueError("mem_limit: must be at least 6MB")
         for field in ("cpus", "pids_limit"):
@@ -164,7 +164,7 @@ def _is_literal(text: str) -> bool:
     return "{{" not in text
 
 
-def mount(volume: str) -> dict[str, Any] | None:
+def parse_mount(volume: str) -> dict[str, Any] | None:
     """Convert `SOURCE:TARGET[:OPTIONS]` to an entry of the API's `Mounts`. Return None if the text must go into `Binds`
     instead. Raises ValueError."""
     source, _, rest = volume.partition(":")
@@ -185,9 +185,9 @@ def mount(volume: str) -> dict[str, Any] | None:
     return {"Type": "bind", **mount}
 
 
-def container(options: DockerOptions, env: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
+def build_container_config(options: DockerOptions, env: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
     """Return the body of the request that creates the container."""
-    mounts = {volume: mount(volume) for volume in options.volumes}
+    mounts = {volume: parse_mount(volume) for volume in options.volumes}
     host = {
         "Binds": [volume for volume, entry in mounts.items() if entry is None],
         "Mounts": [entry for entry in mounts.values() if entry is not None],
@@ -201,7 +201,7 @@ def container(options: DockerOptions, env: Mapping[str, str], labels: Mapping[st
     return {
         "Image": options.image,
         "Cmd": list(options.command) or None,
-        "Entrypoint": list(SH if options.shell else options.entrypoint) or None,
+        "Entrypoint": list(SHELL_ARGV if options.shell else options.entrypoint) or None,
         "Env": [f"{name}={value}" for name, value in env.items()],
         "User": options.user,
         "WorkingDir": options.working_dir,

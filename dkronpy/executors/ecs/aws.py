@@ -18,7 +18,7 @@ from dkronpy.executors.contract import Failed
 from dkronpy.executors.ecs.options import Json
 from dkronpy.util.backoff import Backoff
 
-FIRST_PAUSE: Final = 0.25
+FIRST_RETRY_DELAY_SECONDS: Final = 0.25
 _MAX_RETRY_DELAY_SECONDS: Final = 10.0
 _REQUEST_ERRORS: Final = (exceptions.BotoCoreError, exceptions.ClientError, aiohttp.ClientError, TimeoutError)
 _NO_RESPONSE_ERRORS: Final = (
@@ -35,9 +35,9 @@ class AwsError(Exception):
         response = error.response if isinstance(error, exceptions.ClientError) else {}
         status: int = response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         self.code: str = response.get("Error", {}).get("Code", "")
-        self.unclear = status >= 500 or isinstance(error, _NO_RESPONSE_ERRORS)
+        self.is_ambiguous = status >= 500 or isinstance(error, _NO_RESPONSE_ERRORS)
         """Whether AWS may have carried out this request, or an earlier attempt."""
-        self.passing = self.unclear or status == 429 or self.code.startswith("Throttling")
+        self.is_transient = self.is_ambiguous or status == 429 or self.code.startswith("Throttling")
         """Whether the same request may work later."""
         message = response.get("Error", {}).get("Message") or " ".join(str(error).split()) or type(error).__name__
         if isinstance(error, exceptions.NoCredentialsError):
@@ -49,7 +49,7 @@ class AwsError(Exception):
         super().__init__(f"{action}: {message}")
 
 
-class Aws:
+class AwsClients:
     """Holds a run's clients for AWS, as an async context manager. Creating it raises Failed if there is no region."""
 
     def __init__(self, region: str) -> None:
@@ -72,19 +72,19 @@ class Aws:
     async def call(self, action: str, request: Json, *, retry_seconds: float, region: str = "") -> Json:
         """Call an action such as `ecs:RunTask`, and retry transient errors for `retry_seconds`. Raises AwsError."""
         deadline = time.monotonic() + retry_seconds
-        backoff = Backoff(FIRST_PAUSE, _MAX_RETRY_DELAY_SECONDS)
+        backoff = Backoff(FIRST_RETRY_DELAY_SECONDS, _MAX_RETRY_DELAY_SECONDS)
         ambiguous = False
         while True:
             try:
                 return await self._send(action, request, region or self.region)
             except AwsError as error:
-                ambiguous = error.unclear = ambiguous or error.unclear
-                if not error.passing or time.monotonic() >= deadline:
+                ambiguous = error.is_ambiguous = ambiguous or error.is_ambiguous
+                if not error.is_transient or time.monotonic() >= deadline:
                     raise
             delay = backoff.next_delay()
             await asyncio.sleep(random.uniform(delay / 2, delay))  # jitter keeps simultaneous jobs apart
 
-    async def shape(self, action: str) -> Any:
+    async def get_input_schema(self, action: str) -> Any:
         """Return botocore's description of a request's fields. Raises AwsError."""
         service, _, operation = action.partition(":")
         client = await self._get_client(service, self.region)

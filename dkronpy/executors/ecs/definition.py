@@ -7,7 +7,7 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.executors.ecs.aws import Aws, AwsError
+from dkronpy.executors.ecs.aws import AwsClients, AwsError
 from dkronpy.executors.ecs.options import EcsOptions, Json, read_definition
 
 _REGISTER_ACTION: Final = "ecs:RegisterTaskDefinition"
@@ -15,12 +15,14 @@ _DIGEST_LABEL: Final = "dkronpy.definition"
 """This label on the first container holds a hash of the definition from which the revision was registered."""
 
 
-async def task_definition(aws: Aws, options: EcsOptions, retry_seconds: float) -> Json:
+async def ensure_task_definition(aws: AwsClients, options: EcsOptions, retry_seconds: float) -> Json:
     """Return the definition as ECS has it. A `taskdefBody` is only registered if it differs from the newest revision of
     its family. Raises AwsError."""
     if options.taskdef_name:
         return await _fetch_definition(aws, options.taskdef_name, retry_seconds)
-    body: Json = _normalize(read_definition(options.taskdef_body), await aws.shape(_REGISTER_ACTION), "taskdefBody")
+    body: Json = _normalize(
+        read_definition(options.taskdef_body), await aws.get_input_schema(_REGISTER_ACTION), "taskdefBody"
+    )
     containers: list[Json] = body["containerDefinitions"]
     unlogged = [container for container in containers if options.log_group and "logConfiguration" not in container]
     for container in unlogged:
@@ -41,12 +43,12 @@ async def task_definition(aws: Aws, options: EcsOptions, retry_seconds: float) -
     return (await aws.call(_REGISTER_ACTION, body, retry_seconds=retry_seconds))["taskDefinition"]
 
 
-async def _fetch_definition(aws: Aws, name: str, retry_seconds: float) -> Json:
+async def _fetch_definition(aws: AwsClients, name: str, retry_seconds: float) -> Json:
     response = await aws.call("ecs:DescribeTaskDefinition", {"taskDefinition": name}, retry_seconds=retry_seconds)
     return response["taskDefinition"]
 
 
-async def _create_log_group(aws: Aws, name: str, retry_seconds: float) -> None:
+async def _create_log_group(aws: AwsClients, name: str, retry_seconds: float) -> None:
     try:
         await aws.call("logs:CreateLogGroup", {"logGroupName": name}, retry_seconds=retry_seconds)
     except AwsError as error:

@@ -8,7 +8,7 @@ from dkronpy.executors.contract import Executor, missing_package
 from dkronpy.executors.ecs.options import EcsOptions
 
 if TYPE_CHECKING:
-    from dkronpy.executors.ecs.running import EcsRun
+    from dkronpy.executors.ecs.task_run import EcsRun
 
 
 class Ecs(Executor[EcsOptions]):
@@ -21,10 +21,10 @@ class Ecs(Executor[EcsOptions]):
         return missing_package("aiobotocore", "ecs")
 
     async def run(self) -> int:
-        from dkronpy.executors.ecs.running import EcsRun
+        from dkronpy.executors.ecs.task_run import EcsRun
 
         self._task_run = EcsRun(self.options, self.context)
-        return await self._task_run.exit_code()
+        return await self._task_run.run()
 
     async def end(self, grace: float) -> None:
         if self._task_run is None or not self._task_run.stop(grace):

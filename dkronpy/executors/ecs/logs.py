@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from dkronpy.executors.ecs.aws import Aws, AwsError
+from dkronpy.executors.ecs.aws import AwsClients, AwsError
 from dkronpy.executors.ecs.options import Json
 
 _READ_OVERLAP_MS: Final = 10_000
 """Each read begins this long before the newest line, because CloudWatch may show lines out of order."""
 
 
-def logs_of(aws: Aws, definition: Json) -> list[CloudWatchLog]:
+def find_container_logs(aws: AwsClients, definition: Json) -> list[CloudWatchLog]:
     """Return the logs of the containers that write to CloudWatch."""
     containers: list[Json] = definition["containerDefinitions"]
     logged = [each for each in containers if each.get("logConfiguration", {}).get("logDriver") == "awslogs"]
@@ -22,7 +22,7 @@ class CloudWatchLog:
     """The log of one container. It is read with FilterLogEvents, because IAM policies written for Dkron Pro (which
     dkronpy replaces) already allow that. With `named`, each line begins with the container's name."""
 
-    def __init__(self, aws: Aws, container: Json, *, named: bool) -> None:
+    def __init__(self, aws: AwsClients, container: Json, *, named: bool) -> None:
         self._aws = aws
         self._name: str = container["name"]
         self._options: dict[str, str] = container["logConfiguration"].get("options", {})

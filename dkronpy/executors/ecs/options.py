@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal, cast
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 
 Json = dict[str, Any]
 
@@ -42,7 +42,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
             raise ValueError("subnet: is empty, but securityGroup needs it: write the id of a subnet")
         if self.max_attempts < 0:
             raise ValueError("maxAttempts: must not be negative")
-        if self.taskdef_body and not secrets_in(self.taskdef_body):
+        if self.taskdef_body and not find_secret_names(self.taskdef_body):
             try:
                 read_definition(self.taskdef_body)
             except ValueError as error:
@@ -51,7 +51,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
 
 def read_definition(text: str) -> Json:
     """Read a task definition. Raises ValueError."""
-    document: object = parse_one(text)
+    document: object = parse_single_document(text)
     if not isinstance(document, dict):
         raise ValueError("must be an object: write a task definition with family and containerDefinitions")
     definition = cast("Json", document)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from dkronpy.core.options.shell import SH
+from dkronpy.core.options.shell import SHELL_ARGV
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.ecs.options import EcsOptions, Json
 
 _SHELL_ENTRYPOINT_PATTERN: Final = re.compile(r".*sh(?: \S+)* -[a-z]*c")
 
 
-def run_request(options: EcsOptions, context: Context, definition: Json) -> Json:
+def build_run_request(options: EcsOptions, context: Context, definition: Json) -> Json:
     """Return the fields of RunTask that follow from the job. Raises Failed."""
     container = _find_main_container(options, definition)
     override: Json = {"name": container["name"], "environment": _build_environment(options, context, container)}
@@ -42,7 +42,7 @@ def run_request(options: EcsOptions, context: Context, definition: Json) -> Json
 def _shell_prefix(container: Json) -> tuple[str, ...]:
     """Return the arguments that precede a script. ECS can't replace an entrypoint, which may already be `sh -c`."""
     entrypoint: list[str] = container.get("entryPoint") or []
-    return () if _SHELL_ENTRYPOINT_PATTERN.fullmatch(" ".join(entrypoint)) else SH
+    return () if _SHELL_ENTRYPOINT_PATTERN.fullmatch(" ".join(entrypoint)) else SHELL_ARGV
 
 
 def _find_main_container(options: EcsOptions, definition: Json) -> Json:
@@ -72,14 +72,14 @@ _SIGNAL_EXIT_CODES: Final = (137, 143)
 """The exit codes after KILL and TERM, with which ECS ends the other containers once an essential one has ended."""
 
 
-class TaskEnd(NamedTuple):
+class EcsTaskResult(NamedTuple):
     """The result of a task. `problem` explains a failure if the exit code alone doesn't."""
 
     exit_code: int
     problem: str = ""
 
 
-def task_end(task: Json, definition: Json, service: str) -> TaskEnd:
+def get_task_result(task: Json, definition: Json, service: str) -> EcsTaskResult:
     """Return the result of a stopped task. Only its essential containers count, and the container named `service`."""
     optional = {each["name"] for each in definition["containerDefinitions"] if each.get("essential") is False}
     counted = {each["name"] for each in definition["containerDefinitions"]} - (optional - {service})
@@ -90,12 +90,12 @@ def task_end(task: Json, definition: Json, service: str) -> TaskEnd:
     if exited_normally and len(failed) < len(containers):
         failed = [each for each in failed if each["name"] == service or not _was_stopped_by_ecs(each)]
         if not failed:
-            return TaskEnd(0)
+            return EcsTaskResult(0)
     exit_code: int | None = next((each["exitCode"] for each in failed if "exitCode" in each), None)
     reasons = [f"container {each['name']}: {each['reason']}" for each in failed if each.get("reason")]
     if not exited_normally or exit_code is None:
         reasons.insert(0, f"ECS has stopped the task: {task.get('stoppedReason') or 'it gives no reason'}")
-    return TaskEnd(exit_code or 1, "; ".join(reasons))
+    return EcsTaskResult(exit_code or 1, "; ".join(reasons))
 
 
 def _was_stopped_by_ecs(container: Json) -> bool:

@@ -14,11 +14,11 @@ from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 from grpc import StatusCode, aio
 
-from dkronpy.core.values.go_pattern import found
+from dkronpy.core.values.go_pattern import matches_go_pattern
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.grpc.options import GrpcOptions, metadata
+from dkronpy.executors.grpc.options import GrpcOptions, parse_metadata
 from dkronpy.util.tls.grpc import channel_credentials
-from dkronpy.util.tls.outgoing import UnusableFile
+from dkronpy.util.tls.outgoing import UnusableTlsFileError
 
 Metadata = tuple[tuple[str, str | bytes], ...]
 
@@ -47,11 +47,11 @@ _REFLECTION_SCHEMA: Final = {
 """The needed part of reflection.proto. Declaring it here avoids a dependency on grpcio-reflection."""
 
 
-class UnknownError(Exception):
+class UnknownSymbolError(Exception):
     """The server does not know the requested service, method or file."""
 
 
-class Reflection:
+class ReflectionClient:
     """The reflection service of a server."""
 
     def __init__(self, channel: aio.Channel, version: str, metadata: Metadata) -> None:
@@ -65,11 +65,11 @@ class Reflection:
             response_deserializer=GetMessageClass(pool.FindMessageTypeByName("Response")).FromString,
         )
 
-    async def files(self, **query: str) -> dict[str, FileDescriptorProto]:
+    async def fetch_files(self, **query: str) -> dict[str, FileDescriptorProto]:
         """Return the .proto files that match a query, by name. Raises UnknownSymbolError and AioRpcError."""
         response = await self._call(self._request(**query), metadata=self._metadata)
         if not response.files.file:
-            raise UnknownError(f"the server does not know {' '.join(query.values())}: {response.error.message}")
+            raise UnknownSymbolError(f"the server does not know {' '.join(query.values())}: {response.error.message}")
         files = map(FileDescriptorProto.FromString, response.files.file)
         return {file.name: file for file in files}
 
@@ -78,19 +78,19 @@ async def find_method(channel: aio.Channel, service: str, name: str, metadata: M
     """Return a method with its types. Raises UnknownSymbolError, or AioRpcError, whose code is UNIMPLEMENTED if the
     server has no reflection service."""
     try:
-        reflection = Reflection(channel, "v1", metadata)
-        files = await reflection.files(file_containing_symbol=service)
+        reflection = ReflectionClient(channel, "v1", metadata)
+        files = await reflection.fetch_files(file_containing_symbol=service)
     except aio.AioRpcError as error:
         if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
             raise
-        reflection = Reflection(channel, "v1alpha", metadata)  # differs in name only
-        files = await reflection.files(file_containing_symbol=service)
+        reflection = ReflectionClient(channel, "v1alpha", metadata)  # differs in name only
+        files = await reflection.fetch_files(file_containing_symbol=service)
     while missing := {dependency for file in files.values() for dependency in file.dependency} - files.keys():
         for dependency in missing:
-            files[dependency] = (await reflection.files(file_by_filename=dependency))[dependency]
+            files[dependency] = (await reflection.fetch_files(file_by_filename=dependency))[dependency]
     methods = _build_pool(files).FindServiceByName(service).methods_by_name
     if name not in methods:
-        raise UnknownError(f"{service} has no method {name}: write one of {', '.join(methods)}")
+        raise UnknownSymbolError(f"{service} has no method {name}: write one of {', '.join(methods)}")
     return methods[name]
 
 
@@ -117,7 +117,7 @@ _CHANNEL_OPTIONS: Final = (
     ("grpc.enable_retries", 0),  # a call that the server may have carried out is not repeated
     ("grpc.max_receive_message_length", -1),
 )
-MAYBE: Final = "the server may have carried out the call"
+UNCONFIRMED_TEXT: Final = "the server may have carried out the call"
 _AMBIGUOUS_CODES: Final = (StatusCode.CANCELLED, StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE)
 """A broken connection also causes these codes, so they don't show whether the server has run the call."""
 _CONNECT_PREFIX_PATTERN: Final = re.compile(r"failed to connect .* last error: \w+: \S+: ")
@@ -130,17 +130,17 @@ def connect(server: str, options: GrpcOptions) -> aio.Channel:
         return aio.insecure_channel(server, _CHANNEL_OPTIONS)
     try:
         return aio.secure_channel(server, channel_credentials(server, options.tls_files), _CHANNEL_OPTIONS)
-    except UnusableFile as error:
+    except UnusableTlsFileError as error:
         raise Failed(str(error)) from None
 
 
-async def described(
+async def describe_method(
     channel: aio.Channel, server: str, service: str, name: str, options: GrpcOptions
 ) -> MethodDescriptor:
     """Ask the server for the types of a method. Raises Failed."""
     try:
-        return await find_method(channel, service, name, metadata(options.headers))
-    except UnknownError as error:
+        return await find_method(channel, service, name, parse_metadata(options.headers))
+    except UnknownSymbolError as error:
         raise Failed(str(error)) from None
     except aio.AioRpcError as error:
         reason = _CONNECT_PREFIX_PATTERN.sub("", error.details() or "")
@@ -153,7 +153,7 @@ async def described(
                 raise Failed(f"{server} did not describe its methods: {code.name}: {reason}") from None
 
 
-async def call(channel: aio.Channel, method: MethodDescriptor, options: GrpcOptions) -> None:
+async def call_method(channel: aio.Channel, method: MethodDescriptor, options: GrpcOptions) -> None:
     """Call a method, and print its responses. Raises Failed if the status or the body isn't what the job expects."""
     pool = method.containing_service.file.pool
     try:
@@ -168,14 +168,14 @@ async def call(channel: aio.Channel, method: MethodDescriptor, options: GrpcOpti
     matches = not options.pattern
     code, reason = StatusCode.OK, ""
     try:
-        async for response in send(request, metadata=metadata(options.headers), timeout=options.timeout or None):
+        async for response in send(request, metadata=parse_metadata(options.headers), timeout=options.timeout or None):
             text = json_format.MessageToJson(response, indent=None, ensure_ascii=False, descriptor_pool=pool)
             print(text, flush=True)
-            matches = matches or found(options.pattern, text)
+            matches = matches or matches_go_pattern(options.pattern, text)
     except aio.AioRpcError as error:
         code, reason = error.code(), error.details() or ""
     if code.value[0] != options.code:
-        hint = f"; {MAYBE}" if code in _AMBIGUOUS_CODES else ""
+        hint = f"; {UNCONFIRMED_TEXT}" if code in _AMBIGUOUS_CODES else ""
         raise Failed(f"the call ended with {code.name} ({code.value[0]}), expected {options.code}: {reason}{hint}")
     if not matches:
         raise Failed(f"the response does not match {options.pattern!r}")

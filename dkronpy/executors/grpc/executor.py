@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from dkronpy.executors.contract import Failed, missing_package
-from dkronpy.executors.grpc.options import URL, GrpcOptions
+from dkronpy.executors.grpc.options import URL_PATTERN, GrpcOptions
 from dkronpy.executors.publisher import Request
 
 
@@ -14,18 +14,18 @@ class Grpc(Request[GrpcOptions]):
 
     async def send(self) -> None:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # or the library would log to the run's output
-        from dkronpy.executors.grpc.call import MAYBE, call, connect, described
+        from dkronpy.executors.grpc.call import UNCONFIRMED_TEXT, call_method, connect, describe_method
 
-        match = URL.fullmatch(self.options.url)
+        match = URL_PATTERN.fullmatch(self.options.url)
         if match is None:
             raise Failed("url: is not HOST:PORT/PACKAGE.SERVICE/METHOD")
         server, service, name = match.groups()
         # If the call times out or is stopped, `known` tells the user how far it got.
         self.known = f"no answer from {server}"
         async with connect(server, self.options) as channel:
-            method = await described(channel, server, service, name, self.options)
-            self.known = MAYBE
-            await call(channel, method, self.options)
+            method = await describe_method(channel, server, service, name, self.options)
+            self.known = UNCONFIRMED_TEXT
+            await call_method(channel, method, self.options)
 
     @classmethod
     def missing(cls) -> str:

@@ -9,12 +9,12 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.core.values.environment import secrets_in
-from dkronpy.core.values.go_pattern import PatternError, found
+from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.go_pattern import PatternError, matches_go_pattern
 from dkronpy.executors.publisher import TlsOptions
 from dkronpy.plugins.options import Duration
 
-URL: Final = re.compile(r"([^/]+)/(.+)[/.]([^/.]+)")
+URL_PATTERN: Final = re.compile(r"([^/]+)/(.+)[/.]([^/.]+)")
 """The groups are the server, the service and the method."""
 _HEADER_PATTERN: Final = re.compile(r"\s*([0-9A-Za-z_.-]+)\s*:\s*([\x20-\x7e]*?)\s*")
 
@@ -34,7 +34,7 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not secrets_in(self.url) and not URL.fullmatch(self.url):
+        if not find_secret_names(self.url) and not URL_PATTERN.fullmatch(self.url):
             raise ValueError(
                 "url: is not HOST:PORT/PACKAGE.SERVICE/METHOD: write it as localhost:9000/shop.Orders/Ship"
             )
@@ -42,15 +42,15 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
             raise ValueError("expectCode: is not a status code of gRPC: write a number from 0 to 16")
         if not self.tls and (self.certificate or self.key or self.authorities):
             raise ValueError("tlsEnable: is not true, but there are files for TLS: write true, or remove them")
-        metadata(self.headers)
+        parse_metadata(self.headers)
         if self.pattern:
             try:
-                found(self.pattern, "")
+                matches_go_pattern(self.pattern, "")
             except PatternError as error:
                 raise ValueError(f"expectBody: is not a regular expression ({error}): write one as in Go") from None
 
 
-def metadata(headers: Iterable[str]) -> tuple[tuple[str, str | bytes], ...]:
+def parse_metadata(headers: Iterable[str]) -> tuple[tuple[str, str | bytes], ...]:
     """Parse "name: value" lines as gRPC metadata. Raises ValueError."""
     return tuple(map(_parse_header, headers))
 
@@ -60,7 +60,7 @@ def _parse_header(line: str) -> tuple[str, str | bytes]:
     if header is None:
         raise ValueError(f'headers: {line[:80]!r} is not metadata: write "name: value", in ASCII')
     name, value = header[1].lower(), header[2]
-    if not name.endswith("-bin") or secrets_in(value):
+    if not name.endswith("-bin") or find_secret_names(value):
         return name, value
     try:
         return name, base64.b64decode(value)

@@ -8,8 +8,15 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.executors.contract import Executor, Failed
-from dkronpy.executors.kubernetes.following import KEPT, Following, deadline, from_image, manifest, new_name
-from dkronpy.executors.kubernetes.options import KubernetesOptions, Template, read_template
+from dkronpy.executors.kubernetes.monitor import (
+    FINISHED_JOB_TTL_SECONDS,
+    KubernetesJobMonitor,
+    build_image_template,
+    build_manifest,
+    compute_deadline,
+    make_job_name,
+)
+from dkronpy.executors.kubernetes.options import KubernetesOptions, PodTemplate, read_template
 from dkronpy.executors.owner import is_gone, this_run
 from dkronpy.util.kubernetes.access import ServiceAccount, find_service_account_problem
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, resource_path
@@ -26,7 +33,7 @@ _DELETE_WITH_PODS: Final = {"propagationPolicy": "Background"}
 class Kubernetes(Executor[KubernetesOptions]):
     """Runs a Job in the Kubernetes cluster where the agent runs."""
 
-    _monitor: Following | None = None
+    _monitor: KubernetesJobMonitor | None = None
 
     @classmethod
     def missing(cls) -> str:
@@ -37,9 +44,9 @@ class Kubernetes(Executor[KubernetesOptions]):
             account = ServiceAccount()
             template = self._load_template()
             namespace = self.options.namespace or template.namespace or account.namespace
-            name = new_name(self.context.job, secrets.token_hex(5))
+            name = make_job_name(self.context.job, secrets.token_hex(5))
             labels = {_SPOOL_LABEL: this_run().spool, _MARK_LABEL: this_run().mark}
-            job = manifest(self.options, self.context, template, name, labels)
+            job = build_manifest(self.options, self.context, template, name, labels)
             async with KubernetesClient(account) as client:
                 return await self._run(client, resource_path(namespace, "jobs"), job, template)
         except KubernetesError as error:
@@ -51,9 +58,9 @@ class Kubernetes(Executor[KubernetesOptions]):
         if self._monitor is None or not await self._monitor.stop(grace):
             await super().end(grace)
 
-    def _load_template(self) -> Template:
+    def _load_template(self) -> PodTemplate:
         if self.options.image:
-            return from_image(self.options)
+            return build_image_template(self.options)
         if self.options.template:
             return read_template(self.options.template)
         path = self.options.template_file
@@ -62,14 +69,14 @@ class Kubernetes(Executor[KubernetesOptions]):
         except ValueError as error:
             raise ValueError(f"{path}: {error}") from error
 
-    async def _run(self, client: KubernetesClient, jobs_path: str, job: Object, template: Template) -> int:
+    async def _run(self, client: KubernetesClient, jobs_path: str, job: Object, template: PodTemplate) -> int:
         job_path = f"{jobs_path}/{job['metadata']['name']}"
         await _delete_orphans(client, jobs_path)
         try:
             created = await _create(client, jobs_path, job, job_path)
-            age_limit = partial(deadline, self.options, template)
-            self._monitor = Following(client, created, self.options.start_timeout, age_limit)
-            result = await self._monitor.end()
+            age_limit = partial(compute_deadline, self.options, template)
+            self._monitor = KubernetesJobMonitor(client, created, self.options.start_timeout, age_limit)
+            result = await self._monitor.wait_for_result()
         finally:
             await _delete(client, job_path)
         if result.problem:
@@ -104,7 +111,7 @@ async def _delete(client: KubernetesClient, job_path: str) -> None:
         await client.call_if_exists("DELETE", job_path, _DELETE_WITH_PODS, retry_seconds=_DELETE_RETRY_SECONDS)
     except KubernetesError as error:
         name = job_path.rpartition("/")[2]
-        minutes = KEPT // 60
+        minutes = FINISHED_JOB_TTL_SECONDS // 60
         print(f"dkron: can't delete the Job {name}; Kubernetes does so {minutes} minutes after its end: {error}")
 
 

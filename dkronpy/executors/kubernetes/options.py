@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Annotated, Any, Final, NamedTuple, cast
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Duration, Size
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.kubernetes.objects import Object, object_at
 
 _GENERATED_LABELS: Final = frozenset(
@@ -18,7 +18,7 @@ _GENERATED_LABELS: Final = frozenset(
 _KEYS_CONTAINING_MODES: Final = frozenset(("configMap", "secret", "downwardAPI", "projected", "sources", "items"))
 
 
-class Template(NamedTuple):
+class PodTemplate(NamedTuple):
     """A parsed template. `metadata` has the Job's labels and annotations, and `pod` is the pod's spec."""
 
     metadata: Object
@@ -29,9 +29,9 @@ class Template(NamedTuple):
     """How long, in seconds, the Job may take."""
 
 
-def read_template(text: str) -> Template:
+def read_template(text: str) -> PodTemplate:
     """Read a Job, a pod template, or a pod's spec. Raises ValueError."""
-    parsed: object = parse_one(text)
+    parsed: object = parse_single_document(text)
     if not isinstance(parsed, dict):
         raise ValueError("must be an object: write a Job, a pod template or a pod's spec")
     document = cast("Object", parsed)
@@ -39,11 +39,11 @@ def read_template(text: str) -> Template:
     if kind not in ("Job", "Pod"):
         raise ValueError(f"is a {str(kind)[:80]}: write a Job, a pod template or a pod's spec")
     if "containers" in document:
-        return Template({}, {}, _parse_pod_spec(document, "containers"))
+        return PodTemplate({}, {}, _parse_pod_spec(document, "containers"))
     metadata, spec = object_at(document, "metadata"), object_at(document, "spec")
     namespace = str(metadata.get("namespace") or "")
     if "template" not in spec:
-        return Template({}, _filter_metadata(metadata), _parse_pod_spec(spec, "spec.containers"), namespace)
+        return PodTemplate({}, _filter_metadata(metadata), _parse_pod_spec(spec, "spec.containers"), namespace)
     for field in ("completions", "parallelism"):
         if spec.get(field, 1) not in (1, None):
             raise ValueError(f"spec.{field}: must be 1, because each run has one pod: remove it")
@@ -53,7 +53,7 @@ def read_template(text: str) -> Template:
     template = object_at(spec, "template")
     pod = _parse_pod_spec(object_at(template, "spec"), "spec.template.spec.containers")
     pod_metadata = object_at(template, "metadata")
-    return Template(_filter_metadata(metadata), _filter_metadata(pod_metadata), pod, namespace, deadline)
+    return PodTemplate(_filter_metadata(metadata), _filter_metadata(pod_metadata), pod, namespace, deadline)
 
 
 def _parse_pod_spec(spec: Object, path: str) -> Object:
@@ -118,9 +118,13 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
         for name in ("mem_limit", "cpus"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name}: must not be negative")
-        if self.namespace and not secrets_in(self.namespace) and not _NAMESPACE_PATTERN.fullmatch(self.namespace):
+        if (
+            self.namespace
+            and not find_secret_names(self.namespace)
+            and not _NAMESPACE_PATTERN.fullmatch(self.namespace)
+        ):
             raise ValueError("namespace: must have at most 63 characters of a-z, 0-9 and '-'")
-        if self.template and not secrets_in(self.template):
+        if self.template and not find_secret_names(self.template):
             try:
                 read_template(self.template)
             except ValueError as error:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors._output import write_output
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, KubernetesRetryPolicy, read_lines
@@ -33,21 +33,21 @@ _NORMAL_EXIT_REASONS: Final = frozenset(("", "Completed", "Error"))
 _FINAL_PHASES: Final = ("Succeeded", "Failed")
 
 
-class Trouble(NamedTuple):
+class PodStartProblem(NamedTuple):
     """The reason why a pod does not start. The pod may still start later, unless the problem `is_permanent`."""
 
     text: str
-    hopeless: bool = False
+    is_permanent: bool = False
 
 
-class End(NamedTuple):
+class PodResult(NamedTuple):
     """The result of a pod or Job. `problem` explains a failure if the exit code alone doesn't."""
 
     exit_code: int
     problem: str = ""
 
 
-def containers(pod: Object) -> Iterator[tuple[str, Object]]:
+def iter_container_states(pod: Object) -> Iterator[tuple[str, Object]]:
     """Yield the name and the state of each container, in the order in which they start."""
     status = pod.get("status") or {}
     for key in ("initContainerStatuses", "containerStatuses"):
@@ -55,16 +55,16 @@ def containers(pod: Object) -> Iterator[tuple[str, Object]]:
             yield container["name"], container.get("state") or {}
 
 
-def started(pod: Object) -> list[str]:
+def list_started(pod: Object) -> list[str]:
     """Return the containers that have started; some may have ended, too."""
-    return [name for name, state in containers(pod) if "running" in state or "terminated" in state]
+    return [name for name, state in iter_container_states(pod) if "running" in state or "terminated" in state]
 
 
-def ended(pod: Object) -> set[str]:
-    return {name for name, state in containers(pod) if "terminated" in state}
+def list_ended(pod: Object) -> set[str]:
+    return {name for name, state in iter_container_states(pod) if "terminated" in state}
 
 
-def sidecars(pod: Object) -> set[str]:
+def list_sidecars(pod: Object) -> set[str]:
     """Return the containers that run beside the others. Kubernetes restarts them, and ignores their exit codes."""
     return {item["name"] for item in pod["spec"].get("initContainers") or () if item.get("restartPolicy") == "Always"}
 
@@ -75,68 +75,68 @@ def is_pending(pod: Object) -> bool:
 
 
 def is_initializing(pod: Object) -> bool:
-    running = {name for name, state in containers(pod) if "running" in state} - sidecars(pod)
+    running = {name for name, state in iter_container_states(pod) if "running" in state} - list_sidecars(pod)
     return any(item["name"] in running for item in pod["spec"].get("initContainers") or ())
 
 
 def is_settled(pod: Object) -> bool:
     """For a pod whose own containers have ended, return whether to stop waiting. Its Job only counts it once it has a
     final phase. But that phase may never come if the cluster has injected a container that keeps running."""
-    unfinished = {name for name, _ in containers(pod)} - ended(pod) - sidecars(pod)
+    unfinished = {name for name, _ in iter_container_states(pod)} - list_ended(pod) - list_sidecars(pod)
     return pod["status"].get("phase") in _FINAL_PHASES or bool(unfinished)
 
 
-def trouble(pod: Object) -> Trouble | None:
+def find_start_problem(pod: Object) -> PodStartProblem | None:
     """Return why a pod does not start, or None if it is starting normally."""
     for condition in _conditions(pod):
         if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
-            return Trouble(f"no node can take the pod: {_describe(condition)}")
-    for name, state in containers(pod):
+            return PodStartProblem(f"no node can take the pod: {_describe(condition)}")
+    for name, state in iter_container_states(pod):
         waiting = state.get("waiting") or {}
         reason = waiting.get("reason") or ""
         if reason in _IMAGE_REASONS:
             image = next((item["image"] for item in list_container_specs(pod) if item["name"] == name), "")
             is_permanent = reason in _PERMANENT_IMAGE_REASONS
-            return Trouble(f"the image {image} can't be pulled: {_describe(waiting)}", is_permanent)
+            return PodStartProblem(f"the image {image} can't be pulled: {_describe(waiting)}", is_permanent)
         if reason not in _NORMAL_WAITING_REASONS:
-            return Trouble(f"container {name} can't start: {_describe(waiting)}")
+            return PodStartProblem(f"container {name} can't start: {_describe(waiting)}")
     return None
 
 
-def end(pod: Object, names: Iterable[str]) -> End | None:
+def get_pod_result(pod: Object, names: Iterable[str]) -> PodResult | None:
     """Return a pod's result, or None until the containers `names` have ended. Sidecars and containers that the cluster
     has injected may still run."""
-    status, sidecar_names = pod.get("status") or {}, sidecars(pod)
-    if status.get("phase") not in _FINAL_PHASES and not (ended(pod) | sidecar_names).issuperset(names):
+    status, sidecar_names = pod.get("status") or {}, list_sidecars(pod)
+    if status.get("phase") not in _FINAL_PHASES and not (list_ended(pod) | sidecar_names).issuperset(names):
         return None
-    terminated = [(name, state["terminated"]) for name, state in containers(pod) if "terminated" in state]
+    terminated = [(name, state["terminated"]) for name, state in iter_container_states(pod) if "terminated" in state]
     failed = [(name, state) for name, state in terminated if state.get("exitCode") and name not in sidecar_names]
     if not failed:
-        return End(0) if status.get("phase") != "Failed" else End(1, f"the pod failed: {_describe(status)}")
+        return PodResult(0) if status.get("phase") != "Failed" else PodResult(1, f"the pod failed: {_describe(status)}")
     name, state = min(failed, key=lambda item: item[1].get("finishedAt") or "")
     reasons = []
     if state.get("reason", "") not in _NORMAL_EXIT_REASONS:
         reasons.append(f"container {name}: {_describe(state)}")
     if status.get("reason"):
         reasons.append(f"the pod failed: {_describe(status)}")
-    return End(state["exitCode"], "; ".join(reasons))
+    return PodResult(state["exitCode"], "; ".join(reasons))
 
 
-def end_of_job(job: Object) -> End | None:
+def get_job_result(job: Object) -> PodResult | None:
     """Return a Job's result, or None while it is active. `problem` is empty if the only cause is that its pod
     failed."""
     for condition in _conditions(job):
         if condition.get("status") != "True":
             continue
         if condition["type"] in ("Complete", "SuccessCriteriaMet"):
-            return End(0)
+            return PodResult(0)
         if condition["type"] in ("Failed", "FailureTarget"):
             pod_failed = condition.get("reason") == "BackoffLimitExceeded"
-            return End(1, "" if pod_failed else f"Kubernetes has ended the Job: {_describe(condition)}")
+            return PodResult(1, "" if pod_failed else f"Kubernetes has ended the Job: {_describe(condition)}")
     return None
 
 
-def disruption(pod: Object) -> str:
+def describe_disruption(pod: Object) -> str:
     """Return why Kubernetes removes a pod, "" if it doesn't say so."""
     disruptions = [condition for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"]
     return _describe(disruptions[0]) if disruptions else ""
@@ -164,7 +164,7 @@ _FINAL_READ_TIMEOUT_SECONDS: Final = 30
 _TIMESTAMP_PATTERN: Final = re.compile(rb"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)")
 
 
-class Position:
+class PodLogCursor:
     """Tracks how far a log has been read, by the timestamp at the start of each line."""
 
     def __init__(self) -> None:
@@ -174,15 +174,15 @@ class Position:
         self._to_skip = 0
         """How many lines with the last timestamp must still be skipped after a reconnect."""
 
-    def again(self) -> dict[str, str]:
+    def resume_query(self) -> dict[str, str]:
         """Return the query parameters for continuing the log. The API only accepts whole seconds, so the response will
         begin with lines that have already been read."""
         self._to_skip = self._count
         if not self._last_timestamp:
             return {}
-        return {"sinceTime": rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)}
+        return {"sinceTime": format_rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)}
 
-    def new(self, line: bytes) -> bytes | None:
+    def accept_line(self, line: bytes) -> bytes | None:
         """Return a line without its timestamp, or None if the line has been read before."""
         timestamp, _, text = line.partition(b" ")
         if not _TIMESTAMP_PATTERN.fullmatch(timestamp):
@@ -207,7 +207,7 @@ class ContainerLog:
         self._path = f"{pod}/log"
         self._container = container
         self._prefix = prefix.encode()
-        self._position = Position()
+        self._position = PodLogCursor()
         self.complete = asyncio.Event()
         """Set when the container has ended, so that its log does not grow any more."""
 
@@ -238,7 +238,7 @@ class ContainerLog:
 
     async def _read(self) -> bytes:
         """Copy new lines until the connection ends, and return an unfinished last line. Raises KubernetesError."""
-        query = {"container": self._container, "follow": "true", "timestamps": "true", **self._position.again()}
+        query = {"container": self._container, "follow": "true", "timestamps": "true", **self._position.resume_query()}
         async with await self._client.open("GET", self._path, **query) as response:
             async for lines in read_lines(response):
                 if lines[-1][-1:] != b"\n":
@@ -247,7 +247,7 @@ class ContainerLog:
         return b""
 
     async def _write(self, lines: list[bytes]) -> None:
-        new = [self._prefix + text for line in lines if line and (text := self._position.new(line)) is not None]
+        new = [self._prefix + text for line in lines if line and (text := self._position.accept_line(line)) is not None]
         if new:
             # The write may block, and the executor must still react to signals.
             await asyncio.to_thread(write_output, b"".join(new))

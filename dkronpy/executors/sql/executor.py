@@ -16,10 +16,16 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
-from dkronpy.executors.sql.transaction import UNCONFIRMED, Changed, Row, Rows, Transaction
+from dkronpy.executors.sql.transaction import (
+    UNCONFIRMED_COMMIT_REASON,
+    ChangeCount,
+    Row,
+    RowResult,
+    StatementTransaction,
+)
 from dkronpy.plugins.options import Secret
 
 # ---- Writes rows as text.
@@ -27,7 +33,7 @@ from dkronpy.plugins.options import Secret
 _CELL_ESCAPES: Final = str.maketrans({"\n": "\\n", "\r": "\\r", "\t": "\\t"})
 
 
-def text(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Format a value as text. Binary data is written in hexadecimal."""
     match value:
         case None:
@@ -45,7 +51,7 @@ def text(value: Any) -> str:
 _JSON_ENCODER: Final = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
 
 
-class Format(ABC):
+class RowFormatter(ABC):
     """Formats rows as text. Call `write` at least once, even without rows, to get the header."""
 
     def __init__(self, columns: Sequence[str]) -> None:
@@ -65,7 +71,7 @@ class Format(ABC):
     def _format_row(self, row: Row) -> str: ...
 
 
-class Table(Format):
+class TableRowFormatter(RowFormatter):
     """Formats rows as aligned columns. The first batch of rows determines the widths."""
 
     def _format_header(self, rows: Sequence[Row]) -> str:
@@ -89,17 +95,17 @@ class Table(Format):
 
 
 def _format_cell(value: Any) -> str:
-    return text(value).translate(_CELL_ESCAPES)
+    return format_value(value).translate(_CELL_ESCAPES)
 
 
-class Csv(Format):
+class CsvRowFormatter(RowFormatter):
     """A line of names, then the rows. NULL is an empty field."""
 
     def _format_header(self, rows: Sequence[Row]) -> str:
         return self._format_fields(self._columns)
 
     def _format_row(self, row: Row) -> str:
-        return self._format_fields(["" if value is None else text(value) for value in row])
+        return self._format_fields(["" if value is None else format_value(value) for value in row])
 
     def _format_fields(self, fields: Sequence[str]) -> str:
         line = StringIO()
@@ -107,7 +113,7 @@ class Csv(Format):
         return line.getvalue()
 
 
-class Json(Format):
+class JsonRowFormatter(RowFormatter):
     """Formats each row as a JSON object on one line."""
 
     def _format_row(self, row: Row) -> str:
@@ -117,10 +123,14 @@ class Json(Format):
 def _to_json_value(value: Any) -> Any:
     """Return a value for JSON, which has neither binary data nor NaN."""
     special = isinstance(value, bytes) or (isinstance(value, Decimal) and not value.is_finite())
-    return text(value) if special else value
+    return format_value(value) if special else value
 
 
-FORMATS: Final[Mapping[str, type[Format]]] = {"table": Table, "csv": Csv, "json": Json}
+ROW_FORMATTERS: Final[Mapping[str, type[RowFormatter]]] = {
+    "table": TableRowFormatter,
+    "csv": CsvRowFormatter,
+    "json": JsonRowFormatter,
+}
 
 
 # ---- The condition under which a result makes a run fail.
@@ -140,12 +150,12 @@ _OPERATORS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-class Condition(NamedTuple):
+class FailCondition(NamedTuple):
     column: str
     operator: str
     value: Decimal | str | None
 
-    def met_by(self, value: Any) -> bool:
+    def is_met_by(self, value: Any) -> bool:
         """Compare a value as a number or else as text. As in SQL, NULL is neither more nor less than anything. Raises
         Failed if the value must be a number and isn't."""
         compare = _OPERATORS[self.operator]
@@ -154,25 +164,27 @@ class Condition(NamedTuple):
         if value is None:
             return False
         if isinstance(self.value, str):
-            return compare(text(value), self.value)
+            return compare(format_value(value), self.value)
         number = _parse_number(str(int(value) if isinstance(value, bool) else value))
         if number is None:
-            raise Failed(f"fail_if: {self.column} is {text(value)[:80]!r}, which can't be compared with {self.value}")
+            raise Failed(
+                f"fail_if: {self.column} is {format_value(value)[:80]!r}, which can't be compared with {self.value}"
+            )
         return compare(number, self.value)
 
 
-def parse_condition(condition: str) -> Condition:
+def parse_condition(condition: str) -> FailCondition:
     """Read `COLUMN OPERATOR VALUE`. Raises ValueError."""
     match = _CONDITION_PATTERN.fullmatch(condition)
     if match is None or match[2] not in _OPERATORS or (match[3].lower() == "null" and match[2][0] in "<>"):
         raise ValueError(f"fail_if: {condition[:80]!r} is not a condition: write one such as rows > 0 or total < 100")
     column, sign, value = match.groups()
     if value.lower() == "null":
-        return Condition(column, sign, None)
+        return FailCondition(column, sign, None)
     if value[0] == value[-1] and value[0] in "'\"" and len(value) > 1:
-        return Condition(column, sign, value[1:-1])
+        return FailCondition(column, sign, value[1:-1])
     number = _parse_number(value)
-    return Condition(column, sign, value if number is None else number)
+    return FailCondition(column, sign, value if number is None else number)
 
 
 def _parse_number(text: str) -> Decimal | None:
@@ -183,7 +195,7 @@ def _parse_number(text: str) -> Decimal | None:
     return number if number.is_finite() else None
 
 
-class Check:
+class FailConditionCheck:
     """Applies a job's `fail_if` condition to a statement's result. Without a condition, every result passes."""
 
     def __init__(self, condition: str, columns: Sequence[str] = ()) -> None:
@@ -198,25 +210,25 @@ class Check:
                 raise Failed(f"fail_if: there is no column {name}: {hint}")
             self._column_index = names.index(name.lower())
 
-    def see(self, rows: Sequence[Row]) -> None:
+    def scan(self, rows: Sequence[Row]) -> None:
         """Look for a row that meets the condition."""
         if self._condition is None or self._column_index is None or self._problem:
             return
         for row in rows:
-            if self._condition.met_by(value := row[self._column_index]):
-                self._problem = f"fail_if: {self._condition.column} is {text(value)}"
+            if self._condition.is_met_by(value := row[self._column_index]):
+                self._problem = f"fail_if: {self._condition.column} is {format_value(value)}"
                 return
 
-    def result(self, count: int) -> str:
+    def find_problem(self, count: int) -> str:
         """Return why the run fails, or "". Call this after all `count` rows were scanned."""
-        if self._condition is not None and self._column_index is None and self._condition.met_by(count):
+        if self._condition is not None and self._column_index is None and self._condition.is_met_by(count):
             return f"fail_if: rows is {count}"
         return self._problem
 
 
 # ---- The job's options.
 
-DATABASES: Final = {
+MODULES_BY_SCHEME: Final = {
     "sqlite": "sqlite",
     "postgresql": "postgresql",
     "postgres": "postgresql",
@@ -241,16 +253,16 @@ class SqlOptions(ExecutorOptions, frozen=True):
 
     def __post_init__(self) -> None:
         scheme = self.url.partition(":")[0]
-        if scheme not in DATABASES and not secrets_in(scheme):
+        if scheme not in MODULES_BY_SCHEME and not find_secret_names(scheme):
             # The rest of the URL may hold a password.
             raise ValueError(f"url: {scheme[:20]!r} is not a database: begin with sqlite:, postgresql: or mysql:")
         if self.limit < 1:
             raise ValueError("limit: must be at least 1")
-        if self.fail_if and not secrets_in(self.fail_if):
+        if self.fail_if and not find_secret_names(self.fail_if):
             parse_condition(self.fail_if)
 
     @property
-    def read_most(self) -> int:
+    def max_rows_to_read(self) -> int:
         """The most rows to read. One more than the limit shows whether rows were left out. `fail_if` needs all rows."""
         return sys.maxsize if self.fail_if else self.limit + 1
 
@@ -267,16 +279,16 @@ class Sql(Executor[SqlOptions]):
 
     async def run(self) -> None:
         async with self._open_transaction() as transaction:
-            changed: Changed | None = None
+            changed: ChangeCount | None = None
             try:
                 result = await transaction.execute(self.options.statement)
-                if isinstance(result, Changed):
+                if isinstance(result, ChangeCount):
                     changed = result
                 await self._handle_result(result)
                 await transaction.commit()
             except BaseException:
                 if reason := await transaction.abandon():
-                    if reason != UNCONFIRMED:
+                    if reason != UNCONFIRMED_COMMIT_REASON:
                         _print_change_count(changed)
                     _print(f"dkron: changes may remain: {reason}")
                 elif changed is not None or _WRITE_STATEMENT_PATTERN.search(self.options.statement):
@@ -284,36 +296,36 @@ class Sql(Executor[SqlOptions]):
                 raise
             _print_change_count(changed)
 
-    async def _handle_result(self, result: Rows | Changed) -> None:
+    async def _handle_result(self, result: RowResult | ChangeCount) -> None:
         """Print the result's rows. Raises Failed if the result meets the job's `fail_if` condition."""
-        if isinstance(result, Rows):
-            check = Check(self.options.fail_if, result.columns)
+        if isinstance(result, RowResult):
+            check = FailConditionCheck(self.options.fail_if, result.columns)
             count = await self._print_rows(result, check)
         else:
-            check, count = Check(self.options.fail_if), result.count or 0
-        if problem := check.result(count):
+            check, count = FailConditionCheck(self.options.fail_if), result.count or 0
+        if problem := check.find_problem(count):
             raise Failed(problem)
 
-    def _open_transaction(self) -> AbstractAsyncContextManager[Transaction]:
+    def _open_transaction(self) -> AbstractAsyncContextManager[StatementTransaction]:
         """Open the database."""
-        name = DATABASES[self.options.url.partition(":")[0]]
+        name = MODULES_BY_SCHEME[self.options.url.partition(":")[0]]
         if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
             raise Failed(missing)
         module = import_module(f"dkronpy.executors.sql.{name}")
-        transaction: Callable[[SqlOptions], AbstractAsyncContextManager[Transaction]] = module.transaction
+        transaction: Callable[[SqlOptions], AbstractAsyncContextManager[StatementTransaction]] = module.transaction
         return transaction(self.options)
 
-    async def _print_rows(self, result: Rows, check: Check) -> int:
+    async def _print_rows(self, result: RowResult, check: FailConditionCheck) -> int:
         """Write the rows up to the limit, and return how many have been read."""
         limit = self.options.limit
-        output = FORMATS[self.options.format](result.columns)
+        output = ROW_FORMATTERS[self.options.format](result.columns)
         count = 0
-        async for batch in result.parts:
+        async for batch in result.batches:
             if count < limit:
                 _print(output.write(batch[: limit - count]), end="")
-            check.see(batch)
+            check.scan(batch)
             count += len(batch)
-            if count >= self.options.read_most:
+            if count >= self.options.max_rows_to_read:
                 break
         if not count:
             _print(output.write(()), end="")
@@ -322,7 +334,7 @@ class Sql(Executor[SqlOptions]):
         return count
 
 
-def _print_change_count(changed: Changed | None) -> None:
+def _print_change_count(changed: ChangeCount | None) -> None:
     if changed is None:
         return
     noun = "row" if changed.count == 1 else "rows"

@@ -12,7 +12,15 @@ from asyncmy import errors
 from asyncmy.cursors import Cursor, SSCursor
 
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
+from dkronpy.executors.sql.transaction import (
+    FETCH_BATCH_ROWS,
+    UNCONFIRMED_COMMIT_REASON,
+    ChangeCount,
+    Row,
+    RowResult,
+    StatementTransaction,
+    make_failure,
+)
 from dkronpy.storage.history.mysql.history import connect_options
 
 _INCOMPLETE_ROLLBACK_CODE: Final = 1196
@@ -23,11 +31,11 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
     """Connect to the server."""
     try:
         # MySQL can only commit after all rows are read, so the server must not send more rows than are needed.
-        session = {"autocommit": False, "init_command": f"SET SESSION sql_select_limit = {options.read_most}"}
+        session = {"autocommit": False, "init_command": f"SET SESSION sql_select_limit = {options.max_rows_to_read}"}
         parameters = connect_options(options.url, options.password) | session
         connection = await asyncmy.connect(**parameters)
         try:
@@ -36,9 +44,9 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
         finally:
             connection.close()  # undoes what is not committed
     except errors.MySQLError as error:
-        raise failed("MySQL", _error_text(error)) from error
+        raise make_failure("MySQL", _error_text(error)) from error
     except (OSError, ValueError) as error:
-        raise failed("MySQL", error) from error
+        raise make_failure("MySQL", error) from error
 
 
 def _error_text(error: Exception) -> object:
@@ -48,7 +56,7 @@ def _error_text(error: Exception) -> object:
 
 async def _skip_rest(cursor: Cursor) -> None:
     """Read and drop the remaining rows, and the results of all later statements."""
-    while (cursor.description and await cursor.fetchmany(AT_ONCE)) or await cursor.nextset():
+    while (cursor.description and await cursor.fetchmany(FETCH_BATCH_ROWS)) or await cursor.nextset():
         pass
 
 
@@ -58,7 +66,7 @@ def _forget_rows(connection: Any) -> None:
         connection._result.unbuffered_active = False
 
 
-class _MysqlTransaction(Transaction):
+class _MysqlTransaction(StatementTransaction):
     """A transaction that begins with the savepoint `dkron`. If the savepoint is gone, MySQL has committed
     implicitly."""
 
@@ -85,22 +93,22 @@ class _MysqlTransaction(Transaction):
         await self._read(_skip_rest(self._cursor))
         self._ended = True
 
-    async def execute(self, statement: str) -> Rows | Changed:
+    async def execute(self, statement: str) -> RowResult | ChangeCount:
         count = await self._read(self._cursor.execute(statement))
         columns: Sequence[Sequence[str]] | None = self._cursor.description
         if columns is not None:
-            return Rows([column[0] for column in columns], self._fetch_batches())
+            return RowResult([column[0] for column in columns], self._fetch_batches())
         await self._finish()
-        return Changed(count)
+        return ChangeCount(count)
 
     async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
-        while batch := await self._read(self._cursor.fetchmany(AT_ONCE)):
+        while batch := await self._read(self._cursor.fetchmany(FETCH_BATCH_ROWS)):
             yield batch
         await self._finish()
 
     async def commit(self) -> None:
         await self._finish()
-        self._no_rollback_reason = UNCONFIRMED
+        self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
         await self._connection.commit()
 
     async def abandon(self) -> str:

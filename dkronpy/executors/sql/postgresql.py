@@ -11,8 +11,17 @@ import asyncpg
 from asyncpg.transaction import Transaction as Changes
 
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
-from dkronpy.util.tls.outgoing import reason
+from dkronpy.executors.sql.transaction import (
+    FETCH_BATCH_ROWS,
+    NO_TRANSACTION_REASON,
+    UNCONFIRMED_COMMIT_REASON,
+    ChangeCount,
+    Row,
+    RowResult,
+    StatementTransaction,
+    make_failure,
+)
+from dkronpy.util.tls.outgoing import explain_connection_error
 
 _CONNECTION_TIMEOUT_SECONDS: Final = 30
 _SERVER_PATTERN: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)?")
@@ -22,7 +31,7 @@ _NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.In
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
     """Connect to the server."""
     try:
         connection = await _connect(options)
@@ -34,7 +43,7 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
             await connection.close(timeout=_CONNECTION_TIMEOUT_SECONDS)  # undoes what is not committed
     # The OverflowError comes from a port number that is too large.
     except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, ValueError, OverflowError) as error:
-        raise failed("PostgreSQL", error) from error
+        raise make_failure("PostgreSQL", error) from error
 
 
 async def _connect(options: SqlOptions) -> asyncpg.Connection:
@@ -50,33 +59,37 @@ async def _connect(options: SqlOptions) -> asyncpg.Connection:
         server = _SERVER_PATTERN.fullmatch(options.url)
         if server is None or isinstance(error, FileNotFoundError | PermissionError):  # a certificate file
             raise
-        why = f"no answer within {_CONNECTION_TIMEOUT_SECONDS} s" if isinstance(error, TimeoutError) else reason(error)
-        raise failed("PostgreSQL", f"no connection to {server[1]} ({why})") from error
+        why = (
+            f"no answer within {_CONNECTION_TIMEOUT_SECONDS} s"
+            if isinstance(error, TimeoutError)
+            else explain_connection_error(error)
+        )
+        raise make_failure("PostgreSQL", f"no connection to {server[1]} ({why})") from error
 
 
-class _PostgresTransaction(Transaction):
+class _PostgresTransaction(StatementTransaction):
     def __init__(self, connection: asyncpg.Connection, driver_transaction: Changes) -> None:
         self._connection = connection
         self._transaction = driver_transaction
 
-    async def execute(self, statement: str) -> Rows | Changed:
+    async def execute(self, statement: str) -> RowResult | ChangeCount:
         prepared = await self._connection.prepare(statement, name="")
         if columns := prepared.get_attributes():
-            return Rows([column.name for column in columns], _fetch_batches(prepared))
+            return RowResult([column.name for column in columns], _fetch_batches(prepared))
         try:
             await prepared.fetch()
             status = prepared.get_statusmsg()
         except _NEEDS_AUTOCOMMIT_ERRORS:
             await self._transaction.rollback()
-            self._no_rollback_reason = ALONE
+            self._no_rollback_reason = NO_TRANSACTION_REASON
             status = await self._connection.execute(statement)
         count = status.rpartition(" ")[2]
-        return Changed(int(count) if count.isdecimal() else None)
+        return ChangeCount(int(count) if count.isdecimal() else None)
 
     async def commit(self) -> None:
         if not self._connection.is_in_transaction():
             return
-        self._no_rollback_reason = UNCONFIRMED
+        self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
         try:
             await self._transaction.commit()
         except asyncpg.PostgresError as error:
@@ -87,5 +100,5 @@ class _PostgresTransaction(Transaction):
 
 async def _fetch_batches(prepared: asyncpg.PreparedStatement) -> AsyncIterator[Sequence[Row]]:
     cursor = await prepared.cursor()
-    while batch := await cursor.fetch(AT_ONCE):
+    while batch := await cursor.fetch(FETCH_BATCH_ROWS):
         yield [tuple(row) for row in batch]

@@ -12,7 +12,16 @@ from typing import Final, ParamSpec, TypeVar
 
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql.executor import SqlOptions
-from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
+from dkronpy.executors.sql.transaction import (
+    FETCH_BATCH_ROWS,
+    NO_TRANSACTION_REASON,
+    UNCONFIRMED_COMMIT_REASON,
+    ChangeCount,
+    Row,
+    RowResult,
+    StatementTransaction,
+    make_failure,
+)
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
 
@@ -21,7 +30,7 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[StatementTransaction]:
     """Open the file, which must exist."""
     path = options.url.partition(":")[2]
     try:
@@ -33,7 +42,7 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
         finally:
             connection.close()  # undoes what is not committed
     except (sqlite3.Error, sqlite3.Warning) as error:
-        raise failed(path, error) from error
+        raise make_failure(path, error) from error
 
 
 def _open(name: str) -> sqlite3.Connection:
@@ -51,7 +60,7 @@ def _open(name: str) -> sqlite3.Connection:
     return connection
 
 
-class _SqliteTransaction(Transaction):
+class _SqliteTransaction(StatementTransaction):
     def __init__(self, connection: sqlite3.Connection, cursor: sqlite3.Cursor) -> None:
         self._connection = connection
         self._cursor = cursor
@@ -66,7 +75,7 @@ class _SqliteTransaction(Transaction):
             await asyncio.gather(task, return_exceptions=True)
             raise
 
-    async def execute(self, statement: str) -> Rows | Changed:
+    async def execute(self, statement: str) -> RowResult | ChangeCount:
         cursor = self._cursor
         try:
             await self._run_in_thread(cursor.execute, statement)
@@ -74,14 +83,14 @@ class _SqliteTransaction(Transaction):
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
             cursor.execute("ROLLBACK")
-            self._no_rollback_reason = ALONE
+            self._no_rollback_reason = NO_TRANSACTION_REASON
             await self._run_in_thread(cursor.execute, statement)
         if not cursor.description:
-            return Changed(cursor.rowcount if cursor.rowcount >= 0 else None)
-        return Rows([column[0] for column in cursor.description], self._fetch_batches())
+            return ChangeCount(cursor.rowcount if cursor.rowcount >= 0 else None)
+        return RowResult([column[0] for column in cursor.description], self._fetch_batches())
 
     async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
-        while batch := await self._run_in_thread(self._cursor.fetchmany, AT_ONCE):
+        while batch := await self._run_in_thread(self._cursor.fetchmany, FETCH_BATCH_ROWS):
             yield batch
 
     async def commit(self) -> None:
@@ -90,5 +99,5 @@ class _SqliteTransaction(Transaction):
             await self._run_in_thread(self._connection.commit)
         except asyncio.CancelledError:
             if not self._connection.in_transaction:
-                self._no_rollback_reason = UNCONFIRMED
+                self._no_rollback_reason = UNCONFIRMED_COMMIT_REASON
             raise

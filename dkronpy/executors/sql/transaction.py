@@ -8,37 +8,37 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from dkronpy.executors.contract import Failed
 
-AT_ONCE: Final = 1000
+FETCH_BATCH_ROWS: Final = 1000
 
 Row: TypeAlias = Sequence[Any]
 
 
-class Rows(NamedTuple):
+class RowResult(NamedTuple):
     """The result of a query. The rows come in batches, so that few are in memory at a time."""
 
     columns: Sequence[str]
-    parts: AsyncIterator[Sequence[Row]]
+    batches: AsyncIterator[Sequence[Row]]
 
 
-class Changed(NamedTuple):
+class ChangeCount(NamedTuple):
     """The result of a statement that returns no rows. `count` is the number of changed rows, if it has such a
     number."""
 
     count: int | None
 
 
-ALONE: Final = "the statement ran outside of a transaction"
-UNCONFIRMED: Final = "the commit was not confirmed"
+NO_TRANSACTION_REASON: Final = "the statement ran outside of a transaction"
+UNCONFIRMED_COMMIT_REASON: Final = "the commit was not confirmed"
 
 
-class Transaction(ABC):
+class StatementTransaction(ABC):
     """Runs one statement. Uncommitted changes are rolled back when the connection closes, at the latest."""
 
     _no_rollback_reason = ""
     """Why changes may remain in the database after a failure, or ""."""
 
     @abstractmethod
-    async def execute(self, statement: str) -> Rows | Changed: ...
+    async def execute(self, statement: str) -> RowResult | ChangeCount: ...
 
     @abstractmethod
     async def commit(self) -> None: ...
@@ -48,6 +48,6 @@ class Transaction(ABC):
         return self._no_rollback_reason
 
 
-def failed(database: str, error: object) -> Failed:
+def make_failure(database: str, error: object) -> Failed:
     """Return the exception that fails the run with a database's error or message."""
     return Failed(f"{database}: {str(error).strip() or type(error).__name__}")

@@ -15,7 +15,7 @@ import asyncssh
 
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.ssh.login import UNREACHED
+from dkronpy.executors.ssh.login import SSH_FAILURE_EXIT_CODE
 
 _BOOTSTRAP_COMMAND: Final = (
     """exec /bin/sh -c 'eval "$1"' sh 'kill -s 0 -- -$$ 2>/dev/null || """
@@ -42,7 +42,7 @@ _STOP_MARGIN_SECONDS: Final = 5.0
 """How long after its grace period a stopped command must have ended."""
 
 
-class Command(asyncssh.SSHClientSession[bytes]):
+class RemoteCommand(asyncssh.SSHClientSession[bytes]):
     """The SSH session of one command. It prints the command's output as it arrives."""
 
     def __init__(self, connection: asyncssh.SSHClientConnection, host: str) -> None:
@@ -80,9 +80,9 @@ class Command(asyncssh.SSHClientSession[bytes]):
                 channel.write(script + stdin.encode())
                 channel.write_eof()
         except asyncssh.Error as error:
-            raise Failed(f"{self._host} doesn't start the command: {error.reason}", UNREACHED) from error
+            raise Failed(f"{self._host} doesn't start the command: {error.reason}", SSH_FAILURE_EXIT_CODE) from error
 
-    async def result(self) -> int:
+    async def wait_for_exit_code(self) -> int:
         """Return the exit code, once the command has ended and its output is here. Raises Failed."""
         await self._finished.wait()
         await self._wait_for_output()
@@ -90,7 +90,7 @@ class Command(asyncssh.SSHClientSession[bytes]):
         if self._stopping:
             await asyncio.wait(self._stopping)
         if self._code is None:
-            raise Failed(self._problem, UNREACHED)
+            raise Failed(self._problem, SSH_FAILURE_EXIT_CODE)
         return self._code
 
     async def _wait_for_output(self) -> None:

@@ -8,25 +8,25 @@ from dkronpy.executors.contract import Executor, missing_package
 from dkronpy.executors.ssh.options import SshOptions, parse_address
 
 if TYPE_CHECKING:
-    from dkronpy.executors.ssh.command import Command
+    from dkronpy.executors.ssh.command import RemoteCommand
 
 
 class Ssh(Executor[SshOptions]):
     """Runs a command on a host that has no agent."""
 
-    command: Command | None = None
+    command: RemoteCommand | None = None
     """The command, once the host may have started it."""
 
     async def run(self) -> int:
-        from dkronpy.executors.ssh.command import Command
+        from dkronpy.executors.ssh.command import RemoteCommand
         from dkronpy.executors.ssh.login import connect
 
         options, address = self.options, parse_address(self.options.host)
         connection = await connect(address, options)
         try:
-            self.command = Command(connection, str(address))
+            self.command = RemoteCommand(connection, str(address))
             await self.command.start(options.command, self.context.env, options.input, shell=options.shell)
-            return await self.command.result()
+            return await self.command.wait_for_exit_code()
         finally:
             connection.close()
 

@@ -12,9 +12,9 @@ import asyncssh
 from dkronpy.executors.contract import Failed, missing_package
 
 if TYPE_CHECKING:
-    from dkronpy.executors.ssh.options import Address, SshOptions
+    from dkronpy.executors.ssh.options import SshAddress, SshOptions
 
-UNREACHED: Final = 255
+SSH_FAILURE_EXIT_CODE: Final = 255
 """The command `ssh` uses the same exit code for its own failures."""
 _LOGIN_TIMEOUT_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 15
@@ -24,7 +24,7 @@ _WRONG_PASSPHRASE_PATTERN: Final = re.compile(r"Incorrect passphrase|Unable to d
 """PEM has no checksum, so a wrong passphrase may also look like a damaged key."""
 
 
-async def connect(address: Address, options: SshOptions) -> asyncssh.SSHClientConnection:
+async def connect(address: SshAddress, options: SshOptions) -> asyncssh.SSHClientConnection:
     """Log in. Raises Failed, which says what to do."""
     login = None
     try:
@@ -36,7 +36,7 @@ async def connect(address: Address, options: SshOptions) -> asyncssh.SSHClientCo
             password=partial(login.send_password, options.password) if options.password else None,
             passphrase=options.passphrase or None,
             **_build_key_options(options),
-            known_hosts=login.known,
+            known_hosts=login.known_hosts,
             client_factory=lambda: login,
             agent_forwarding=False,
             x11_forwarding=False,
@@ -46,14 +46,14 @@ async def connect(address: Address, options: SshOptions) -> asyncssh.SSHClientCo
         )
     except asyncssh.PermissionDenied as error:
         assert login is not None
-        raise Failed(login.rejection(address, options), UNREACHED) from error
+        raise Failed(login.rejection(address, options), SSH_FAILURE_EXIT_CODE) from error
     except (asyncssh.KeyImportError, asyncssh.KeyEncryptionError) as error:
-        raise Failed(_explain_key_error(str(error), options), UNREACHED) from error
+        raise Failed(_explain_key_error(str(error), options), SSH_FAILURE_EXIT_CODE) from error
     except (asyncssh.Error, OSError, ValueError) as error:  # an invalid ~/.ssh/config raises ValueError
         if login is not None and login.refusal:
-            raise Failed(login.refusal, UNREACHED) from error
+            raise Failed(login.refusal, SSH_FAILURE_EXIT_CODE) from error
         reason = f"no answer within {_LOGIN_TIMEOUT_SECONDS} s" if isinstance(error, TimeoutError) else error
-        raise Failed(f"can't log in to {address}: {reason}", UNREACHED) from error
+        raise Failed(f"can't log in to {address}: {reason}", SSH_FAILURE_EXIT_CODE) from error
 
 
 def _build_key_options(options: SshOptions) -> dict[str, object]:
@@ -83,12 +83,12 @@ def _explain_key_error(reason: str, options: SshOptions) -> str:
 class _HostKeyVerifier(asyncssh.SSHClient):
     """Accepts only hosts with known keys. For any other host, `refusal` tells the user how to trust it."""
 
-    def __init__(self, address: Address, text: str) -> None:
+    def __init__(self, address: SshAddress, text: str) -> None:
         """`text` is the job's option `known_hosts`: public keys, a path, or "" for the files that `ssh` reads."""
         self.refusal = ""
         self._file = ""
         if keys := _PUBLIC_KEY_PATTERN.findall(text):
-            self.known = asyncssh.import_known_hosts("".join(f"* {key}\n" for key in keys))
+            self.known_hosts = asyncssh.import_known_hosts("".join(f"* {key}\n" for key in keys))
             return
         if text:
             files = [text]
@@ -98,13 +98,13 @@ class _HostKeyVerifier(asyncssh.SSHClient):
             files = [*(configured or ["~/.ssh/known_hosts"]), _SYSTEM_KNOWN_HOSTS_PATH]
         paths = [Path(file).expanduser() for file in files]
         self._file = str(paths[0])
-        self.known = asyncssh.read_known_hosts([str(path) for path in paths if path.exists()])
+        self.known_hosts = asyncssh.read_known_hosts([str(path) for path in paths if path.exists()])
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Reject a key. asyncssh only calls this method for a key that is not among the known hosts."""
         is_default_port = port == asyncssh.DEFAULT_PORT
         name = host if is_default_port else f"[{host}]:{port}"
-        changed = any(asyncssh.match_known_hosts(self.known, host, addr, None if is_default_port else port)[:2])
+        changed = any(asyncssh.match_known_hosts(self.known_hosts, host, addr, None if is_default_port else port)[:2])
         fix = f"ssh-keyscan -p {port} {host} >> {self._file}"
         if not self._file:
             fix = f"write known_hosts: {' '.join(key.export_public_key().decode().split()[:2])}"
@@ -138,7 +138,7 @@ class _SshLoginClient(_HostKeyVerifier):
         self._offers_passwords = True
         return password
 
-    def rejection(self, address: Address, options: SshOptions) -> str:
+    def explain_rejection(self, address: SshAddress, options: SshOptions) -> str:
         """Return what the host has rejected, with the fix."""
         if not self._connected:
             return f"the jump host for {address} rejects the login: it needs one of the agent user's own keys"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Final, NamedTuple
 
-from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.environment import find_secret_names
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import PrivateKey, Secret
 
@@ -33,11 +33,11 @@ class SshOptions(ExecutorOptions, frozen=True):
     ] = True
 
     def __post_init__(self) -> None:
-        if not secrets_in(self.host):
+        if not find_secret_names(self.host):
             parse_address(self.host)
 
 
-class Address(NamedTuple):
+class SshAddress(NamedTuple):
     """The host to log in to. A missing port or user comes from the SSH configuration."""
 
     host: str
@@ -48,7 +48,7 @@ class Address(NamedTuple):
         return f"{self.user}@{self.host}" if self.user else self.host
 
 
-def parse_address(text: str) -> Address:
+def parse_address(text: str) -> SshAddress:
     """Read `user@host:port`. An IPv6 address needs brackets if a port follows."""
     user, _, rest = text.strip().rpartition("@")
     host, port = rest, ""
@@ -59,4 +59,4 @@ def parse_address(text: str) -> Address:
         host, port = rest.split(":")
     if not _HOST_PATTERN.fullmatch(host) or (port and not (port.isdecimal() and int(port) < 1 << 16)):
         raise ValueError(f"host: {text[:80]!r} is not a host: write one such as backup@db1.example.com:22")
-    return Address(host, int(port) if port else None, user)
+    return SshAddress(host, int(port) if port else None, user)

@@ -6,25 +6,25 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from dkronpy.core.model.auth.activity import ObjectKind
-from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.auth.audit import ObjectKind
+from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.features.alerts.model.channel import ChannelRecord
-from dkronpy.features.alerts.model.notification import Absences, Alarm, Notification
+from dkronpy.features.alerts.model.notification import Alarm, LegacyAbsences, Notification
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.model.untagged import Growth
-from dkronpy.storage.catalog.keys import CONFIGURATION, LOCAL, SHARED
-from dkronpy.storage.catalog.kinds import DeletedWithLast, Named, OnDelete, Quoted, Single, Standby
+from dkronpy.features.alerts.model.untagged import SingleNodeJobs
+from dkronpy.storage.catalog.keys import CONFIG_LIFE_CYCLE, LOCAL_LIFE_CYCLE, SHARED_LIFE_CYCLE
+from dkronpy.storage.catalog.kinds import DeletedWithLast, NamedKind, OnDelete, OnStandby, QuotedKind, SingletonKind
 
 
-def jobs_of(silence: Silence) -> tuple[str, ...]:
+def required_jobs(silence: Silence) -> tuple[str, ...]:
     """Return the jobs without which a silence has no effect. A pattern also covers jobs that are created later."""
     return () if any("*" in name for name in silence.jobs) else silence.jobs
 
 
-def channels_of(silence: Silence) -> tuple[str, ...]:
+def required_channels(silence: Silence) -> tuple[str, ...]:
     """Return the channels without which a silence has no effect."""
-    return () if any("*" in name or name == OWNER for name in silence.channels) else silence.channels
+    return () if any("*" in name or name == OWNER_CHANNEL for name in silence.channels) else silence.channels
 
 
 def _audit_fields(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValues]:
@@ -32,22 +32,30 @@ def _audit_fields(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValu
     return ObjectKind.SILENCE, silence.job, {"id": id}
 
 
-CHANNELS: Final = Named(
+CHANNELS: Final = NamedKind(
     "channels",
     ChannelRecord,
-    replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED),
+    replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED),
 )
-NOTIFICATIONS: Final = Named("notifications", Notification, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT))
+NOTIFICATIONS: Final = NamedKind(
+    "notifications", Notification, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+)
 """Each record is a message to one channel, with its delivery status. The ids sort by creation time."""
-SILENCES: Final = Named(
+SILENCES: Final = NamedKind(
     "silences",
     Silence,
-    replace(SHARED, job=DeletedWithLast(jobs_of, _audit_fields), channel=DeletedWithLast(channels_of, _audit_fields)),
+    replace(
+        SHARED_LIFE_CYCLE,
+        job=DeletedWithLast(required_jobs, _audit_fields),
+        channel=DeletedWithLast(required_channels, _audit_fields),
+    ),
 )
 """The leader deletes the silences that have ended."""
-ALARMS: Final = Quoted("alarms", Alarm, replace(LOCAL, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER))
-ABSENCES: Final = Quoted("absences", Absences, LOCAL)
+ALARMS: Final = QuotedKind(
+    "alarms", Alarm, replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER)
+)
+ABSENCES: Final = QuotedKind("absences", LegacyAbsences, LOCAL_LIFE_CYCLE)
 """These records are unused, but the stores and backups of release 0.3.0 contain them."""
-GROWTH: Final = Single("growth", Growth, LOCAL)
+GROWTH: Final = SingletonKind("growth", SingleNodeJobs, LOCAL_LIFE_CYCLE)
 
-KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, GROWTH)
+ALERT_RECORD_KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, GROWTH)

@@ -11,23 +11,24 @@ from typing import Final, TypeAlias
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from dkronpy.cluster.metrics.gauges import labelled
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.cluster.metrics.gauges import labelled_gauge
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.outage import Flapping, Outage, Urgency
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.features.alerts.state.patterns import is_flap, with_outage
-from dkronpy.features.alerts.state.silences import silencing
-from dkronpy.features.alerts.state.timing import is_ripe
+from dkronpy.features.alerts.state.patterns import is_flap, update_flapping
+from dkronpy.features.alerts.state.silences import find_active_silence
+from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.silences import ActiveSilences
-from dkronpy.storage.catalog.chains import definition
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
-MAX_JOBS: Final = 5_000
+MAX_EXPORTED_JOBS: Final = 5_000
 """If more jobs are broken, urgent jobs are exported first and silenced jobs last."""
 _Row: TypeAlias = tuple[Job, JobState, str]
 """A job, its state, and the id of its silence or an empty text."""
@@ -47,14 +48,14 @@ class AlertGauges(Collector):
             return
         now = self._now()
         alarms = {name: max(now - alarm.since, 0) / SECOND for name, alarm in open_alarms(self._mirror).items()}
-        yield labelled("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
+        yield labelled_gauge("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
         yield GaugeMetricFamily(
             "dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=len(self._mirror.outages)
         )
-        yield from trouble_gauges(self._mirror, self._nodes(), now)
+        yield from job_health_gauges(self._mirror, self._nodes(), now)
 
 
-def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Iterator[GaugeMetricFamily]:
+def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Iterator[GaugeMetricFamily]:
     """Yield the gauges of broken, flapping and silenced jobs, and of silenced nodes. Healthy jobs have no series."""
     broken = GaugeMetricFamily(
         "dkron_job_broken_seconds", "How long the job has not worked.", labels=("job_name", "level", "problem")
@@ -68,11 +69,11 @@ def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Iter
     active = ActiveSilences(mirror.table(SILENCES), now)
     for job, state, silence in _select_jobs(mirror, active):
         name, level = job.name, job.notify.level.value
-        urgent = is_urgent(job, partial(definition, mirror), mirror.dependents)
+        urgent = is_urgent(job, partial(get_job_definition, mirror), mirror.dependents)
         outage, flapping = _notifiable_outage(job, state, now, urgent=urgent)
         if outage is not None:
             broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
-        if flapping is not None and flapping.lasts:
+        if flapping is not None and flapping.is_active:
             flapping_gauge.add_metric((name, level), max(now - flapping.since, 0) / SECOND)
         if silence:
             silenced.add_metric((name, str(mirror.table(SILENCES)[silence].value.taken).lower()), 1)
@@ -85,21 +86,21 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
     def rows(names: Iterable[str]) -> Iterator[_Row]:
         for name in names:
             state = state_of(mirror, name)
-            yield mirror.jobs[name].value, state, active.of(name, state) if mirror.table(SILENCES) else ""
+            yield mirror.jobs[name].value, state, active.covering_id(name, state) if mirror.table(SILENCES) else ""
 
-    flapping = {name for name, stored in mirror.states.items() if stored.value.flaps}
+    flapping = {name for name, stored in mirror.states.items() if stored.value.is_flapping}
     unhealthy = mirror.outages | flapping
     names = sorted(name for name in unhealthy if name in mirror.jobs)
     names.sort(key=lambda name: mirror.jobs[name].value.notify.level is not Urgency.URGENT)
     unsilenced, silenced = list[_Row](), list[_Row]()
     for row in rows(names):
         (silenced if row[2] else unsilenced).append(row)
-        if len(unsilenced) == MAX_JOBS:
+        if len(unsilenced) == MAX_EXPORTED_JOBS:
             break
     running = (name for name in mirror.executions if name not in unhealthy and name in mirror.jobs)
     if mirror.table(SILENCES):
         silenced += [(job, state, silence) for job, state, silence in rows(running) if silence]
-    return (unsilenced + silenced)[:MAX_JOBS]
+    return (unsilenced + silenced)[:MAX_EXPORTED_JOBS]
 
 
 def _notifiable_outage(
@@ -107,11 +108,11 @@ def _notifiable_outage(
 ) -> tuple[Outage | None, Flapping | None]:
     """Return the job's outage if it deserves a notification of its own, and the job's flapping record."""
     outage, flapping = state.outage, state.flapping
-    if outage is None or not outage.is_broken() or not is_ripe(job, outage, now):
+    if outage is None or not outage.is_broken() or not meets_threshold(job, outage, now):
         return None, flapping
     # The leader only counts an outage as flapping when its notification is due. Without this call, each short outage of
     # a flapping job would be exported as a new failure until then.
-    flapping = with_outage(flapping, outage, now)
+    flapping = update_flapping(flapping, outage, now)
     return None if not urgent and is_flap(flapping, outage, now) else outage, flapping
 
 
@@ -119,6 +120,6 @@ def _silenced_nodes(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> Gau
     gauge = GaugeMetricFamily("dkron_node_silenced", "1 if the node is silenced.", labels=("node",))
     silences = [stored.value for stored in mirror.table(SILENCES).values() if not stored.value.jobs]
     for node in nodes:
-        if silencing(silences, "", (node.name,), "", now) is not None:
+        if find_active_silence(silences, "", (node.name,), "", now) is not None:
             gauge.add_metric((node.name,), 1)
     return gauge

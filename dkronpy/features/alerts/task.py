@@ -7,15 +7,15 @@ from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote
 
-from dkronpy.cluster.leader.resources import Term, TermTask
+from dkronpy.cluster.leader.resources import TermContext, TermTask
 from dkronpy.core.planner.step import Step
 from dkronpy.features.alerts.kinds import ALARMS, CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.notifier import Notifier, Send
 from dkronpy.features.alerts.routing.observer import AlertObserver
-from dkronpy.features.alerts.state.alerts import Alerts
-from dkronpy.features.alerts.state.outbox import Delivery, Outbox
-from dkronpy.storage.catalog.mirror import Change
+from dkronpy.features.alerts.send_queue import SendFunction, SendQueue
+from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.outbox import DeliveryResult, Outbox
+from dkronpy.storage.catalog.mirror import RecordChange
 
 _WATCHED_KINDS: Final = frozenset({"roles", CHANNELS.name, ALARMS.name, SILENCES.name})
 
@@ -23,7 +23,7 @@ _WATCHED_KINDS: Final = frozenset({"roles", CHANNELS.name, ALARMS.name, SILENCES
 class AlertTask(TermTask):
     """The alerts' task for one term, which is the time during which a server leads without interruption."""
 
-    def __init__(self, send: Send, term: Term) -> None:
+    def __init__(self, send: SendFunction, term: TermContext) -> None:
         resources, mirror = term.resources, term.resources.mirror
         self._term = term
         outbox = Outbox(
@@ -31,24 +31,24 @@ class AlertTask(TermTask):
             {id: notification.value for id, notification in mirror.table(NOTIFICATIONS).items()},
             {name: record.value.since for name, record in mirror.table(CHANNELS).items()},
         )
-        self._alerts = Alerts(
-            term.board,
+        self._alerts = AlertState(
+            term.scheduler,
             outbox,
             roles={name: role.value for name, role in mirror.roles.items()},
             alarms={name: alarm.value for name, alarm in mirror.table(ALARMS).items()},
             silences={id: silence.value for id, silence in mirror.table(SILENCES).items()},
             after=resources.settings().notify_after,
         )
-        term.board.observer = AlertObserver(self._alerts)
-        self._send_queue = Notifier(
+        term.scheduler.observer = AlertObserver(self._alerts)
+        self._send_queue = SendQueue(
             outbox.notifications, send, self._record_delivery, may_send=self._may_send, now=resources.now
         )
 
     async def run(self) -> None:
         await self._send_queue.run()
 
-    def changed(self, changes: Sequence[Change]) -> None:
-        alerts, now = self._alerts, self._term.board.now
+    def on_store_change(self, changes: Sequence[RecordChange]) -> None:
+        alerts, now = self._alerts, self._term.scheduler.now
         for change in changes:
             if change.kind not in _WATCHED_KINDS:
                 continue
@@ -59,24 +59,24 @@ class AlertTask(TermTask):
             if change.kind == CHANNELS.name:
                 alerts.set_channel(name, None if new is None else new.channel)
             elif change.kind == ALARMS.name:
-                alerts.agenda.set_alarm(unquote(name), new, now)
+                alerts.pending.set_alarm(unquote(name), new, now)
             else:
-                alerts.agenda.set_silence(name, new, now)
+                alerts.pending.set_silence(name, new, now)
             self._term.wake()
 
-    def committed(self, step: Step) -> None:
-        notifications: dict[str, Notification | None] = step.written(NOTIFICATIONS.name)
-        self._send_queue.committed(notifications)
+    def on_commit(self, step: Step) -> None:
+        notifications: dict[str, Notification | None] = step.records_of_kind(NOTIFICATIONS.name)
+        self._send_queue.update(notifications)
         for notification in notifications.values():
             if notification is not None and notification.ended:
-                self._term.resources.metrics.notified("sent" if notification.sent else "given_up")
+                self._term.resources.metrics.count_notification("sent" if notification.sent else "given_up")
 
     def _may_send(self, notification: Notification) -> bool:
         resources = self._term.resources
-        silenced = self._alerts.agenda.holds_back(notification, resources.now())
-        return resources.holds_lease() and not self._term.board.on_trial and not silenced
+        silenced = self._alerts.pending.is_silenced(notification, resources.now())
+        return resources.holds_lease() and not self._term.scheduler.is_trial_restore and not silenced
 
-    def _record_delivery(self, delivery: Delivery) -> None:
+    def _record_delivery(self, delivery: DeliveryResult) -> None:
         """Queue the result of an attempt, and wake the leader so that it commits the result."""
         self._alerts.outbox.deliveries.append(delivery)
         self._term.wake()

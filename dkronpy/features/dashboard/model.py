@@ -8,11 +8,11 @@ from urllib.parse import parse_qs, unquote
 
 import msgspec
 
-from dkronpy.core.values.fields import MAX_NAME
+from dkronpy.core.values.fields import MAX_NAME_CHARS
 from dkronpy.core.values.units import TimeNs
 
 MAX_VIEWS: Final = 50
-MAX_ADDRESS: Final = 2000
+MAX_ADDRESS_CHARS: Final = 2000
 _ADDRESS_PATTERN: Final = re.compile(r"#/[!-~]*")
 _JOB_PAGES: Final = frozenset({"jobs", "edit", "compare"})
 
@@ -35,8 +35,8 @@ class ViewRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 def check_view_name(name: str) -> str:
     """Return the name if a view can have it. Raises ValueError."""
-    if not 1 <= len(name) <= MAX_NAME or name != name.strip():
-        raise ValueError(f"must have 1 to {MAX_NAME} characters, and no space at either end")
+    if not 1 <= len(name) <= MAX_NAME_CHARS or name != name.strip():
+        raise ValueError(f"must have 1 to {MAX_NAME_CHARS} characters, and no space at either end")
     if "/" in name or not name.strip(".") or not name.isprintable():
         raise ValueError("must not have a slash, an invisible character or only dots: use words")
     return name
@@ -44,8 +44,8 @@ def check_view_name(name: str) -> str:
 
 def check_view_address(address: str) -> str:
     """Return the address if it can only lead to a view of the dashboard. Raises ValueError."""
-    if len(address) > MAX_ADDRESS:
-        raise ValueError(f"has {len(address)} characters: at most {MAX_ADDRESS} are allowed")
+    if len(address) > MAX_ADDRESS_CHARS:
+        raise ValueError(f"has {len(address)} characters: at most {MAX_ADDRESS_CHARS} are allowed")
     if not _ADDRESS_PATTERN.fullmatch(address):
         raise ValueError("must be a link to the dashboard from its # on, such as #/jobs?status=outage")
     return address

@@ -14,11 +14,11 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.base.pages import REVALIDATE, redirect
+from dkronpy.api.base.pages import REVALIDATE, redirect_to_dashboard
 from dkronpy.api.base.parameters import PathText
-from dkronpy.api.base.requests import names
+from dkronpy.api.base.requests import matches_etag
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 
 # ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
 #
@@ -42,20 +42,20 @@ _DYNAMIC_IMPORT_PATTERN: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)"
 
 
 @dataclass(frozen=True)
-class File:
+class StaticFile:
     """One file with its entity tag."""
 
     media_type: str
     body: bytes
-    tag: str
+    etag: str
 
     @cached_property
-    def packed(self) -> bytes:
+    def gzipped(self) -> bytes:
         return gzip.compress(self.body, 9, mtime=0)
 
 
-def _make_file(path: str, body: bytes) -> File:
-    return File(_MEDIA_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
+def _make_file(path: str, body: bytes) -> StaticFile:
+    return StaticFile(_MEDIA_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
 
 
 class StaticFiles:
@@ -85,7 +85,7 @@ class StaticFiles:
             "index.html", page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
         )
 
-    def get(self, path: str) -> File | None:
+    def get(self, path: str) -> StaticFile | None:
         """Return the file at a path within the folder."""
         return self._files.get(path)
 
@@ -121,7 +121,7 @@ def _flatten_imports(
 
 # ---- The routes of the dashboard. Its files are public, so they need no token.
 
-POLICY: Final = "; ".join(
+CONTENT_SECURITY_POLICY: Final = "; ".join(
     (
         "default-src 'none'",
         "script-src 'self'",
@@ -136,7 +136,7 @@ POLICY: Final = "; ".join(
 )
 """Load nothing from other sites, run no inline scripts, and let no other page embed this one."""
 _HEADERS: Final = {
-    "Content-Security-Policy": POLICY,
+    "Content-Security-Policy": CONTENT_SECURITY_POLICY,
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cross-Origin-Resource-Policy": "same-origin",
     "Permissions-Policy": "camera=(), geolocation=(), microphone=(), payment=(), usb=()",
@@ -158,18 +158,18 @@ class DashboardRoutes(Resource):
     def __init__(self) -> None:
         self._files = _packaged_files()
 
-    @route("GET /ui", Need.NOTHING)
-    @route("GET /dashboard", Need.NOTHING)
-    @route("GET /dashboard/{view:.*}", Need.NOTHING)
+    @route("GET /ui", Permission.NOTHING)
+    @route("GET /dashboard", Permission.NOTHING)
+    @route("GET /dashboard/{view:.*}", Permission.NOTHING)
     async def redirect(self, request: web.Request) -> web.Response:
-        return redirect(request)
+        return redirect_to_dashboard(request)
 
-    @route("GET /ui/", Need.NOTHING)
-    @route("GET /ui/index.html", Need.NOTHING)
+    @route("GET /ui/", Permission.NOTHING)
+    @route("GET /ui/index.html", Permission.NOTHING)
     async def page(self, request: web.Request) -> web.Response:
         return _respond(request, self._files.page, REVALIDATE)
 
-    @route("GET /ui/{folder}/{path:.+}", Need.NOTHING)
+    @route("GET /ui/{folder}/{path:.+}", Permission.NOTHING)
     async def file(self, request: web.Request, folder: PathText, path: PathText) -> web.Response:
         file = self._files.get(path)
         if file is None or folder != self._files.folder:
@@ -177,11 +177,11 @@ class DashboardRoutes(Resource):
         return _respond(request, file, _CACHE_FOREVER)
 
 
-def _respond(request: web.Request, file: File, cache_control: str) -> web.Response:
-    headers = {**_HEADERS, "Cache-Control": cache_control, "ETag": file.tag}
-    if names(request.headers.get("If-None-Match", ""), file.tag):
+def _respond(request: web.Request, file: StaticFile, cache_control: str) -> web.Response:
+    headers = {**_HEADERS, "Cache-Control": cache_control, "ETag": file.etag}
+    if matches_etag(request.headers.get("If-None-Match", ""), file.etag):
         return web.Response(status=304, headers=headers)
     headers["Content-Type"] = file.media_type
     if "gzip" not in request.headers.get("Accept-Encoding", ""):
         return web.Response(body=file.body, headers=headers)
-    return web.Response(body=file.packed, headers={**headers, "Content-Encoding": "gzip"})
+    return web.Response(body=file.gzipped, headers={**headers, "Content-Encoding": "gzip"})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.dashboard.kinds import VIEWS
@@ -11,14 +11,14 @@ from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writing import NamedRecords
 
 
-class SavedViews(NamedRecords[ViewRecord]):
+class SavedViewWriter(NamedRecords[ViewRecord]):
     _audited_as = ObjectKind.VIEW
 
     @property
     def _kind(self) -> RecordKind[str, ViewRecord]:
         return VIEWS
 
-    def _values(self, name: str, record: ViewRecord) -> FieldValues:
+    def _audit_values(self, name: str, record: ViewRecord) -> FieldValues:
         return {"address": record.address}
 
     async def put(self, name: str, address: str, *, by: str) -> tuple[ViewRecord | None, ViewRecord]:

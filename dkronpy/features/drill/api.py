@@ -12,34 +12,42 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
-from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.planner.placement.targeting import EXPECTED
+from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
-from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_with_unit
-from dkronpy.features.drill.model import AFTER, SETTLING, Condition, DrillFault, Strike, probe_for, strike_of
-from dkronpy.features.drill.verdict import Evidence, Finding, Mishap, judge, silence
-from dkronpy.storage.catalog.writing import EditConflict
-from dkronpy.storage.history.contract import Query
-from dkronpy.storage.history.store.history import KEPT
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_duration_with_unit
+from dkronpy.features.drill.model import (
+    POST_RETURN_WATCH_NS,
+    SETTLE_TIMEOUT_NS,
+    DrillFault,
+    DrillServerStatus,
+    FaultInjection,
+    build_probe_job,
+    injection_of,
+)
+from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, FireFinding, find_anomalies, longest_gap
+from dkronpy.storage.catalog.writing import EditConflictError
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.store.history import MAX_RUNS_PER_JOB
 
-LEAD: Final = 2_900_000_000
+FAULT_DELAY_NS: Final = 2_900_000_000
 """The fault is injected this long after a whole second. The probe has run twice by then, and its next fire has to wait
 for nearly all of the failover."""
-FROZEN: Final = 10 * SECOND
-MAX_FROZEN: Final = 30 * SECOND
+DEFAULT_FREEZE_NS: Final = 10 * SECOND
+MAX_FREEZE_NS: Final = 30 * SECOND
 """The watchdog of systemd and the probes of Kubernetes restart an agent that has hung for a minute."""
 _FIELDS: Final[dict[str, JsonObject]] = {
     "fault": schema_ref("DrillFault"),
@@ -53,7 +61,7 @@ _Fault = Annotated[DrillFault, msgspec.Meta(title="DrillFault")]
 _DrillBody = Annotated[JsonObject, InBody(object_of("fault", **_FIELDS), required=True, strict=True)]
 
 
-class DrillShape(msgspec.Struct, frozen=True):
+class DrillSchema(msgspec.Struct, frozen=True):
     """What a drill does."""
 
     fault: _Fault
@@ -74,7 +82,7 @@ class DrillShape(msgspec.Struct, frozen=True):
     """Why that job can't run, so that only the other jobs are judged; else empty."""
 
 
-class DrillFindingShape(msgspec.Struct, frozen=True):
+class DrillFindingSchema(msgspec.Struct, frozen=True):
     """Fires of one job that had the same problem."""
 
     job: str
@@ -84,7 +92,7 @@ class DrillFindingShape(msgspec.Struct, frozen=True):
     """About the first of them."""
 
 
-class DrillResultShape(msgspec.Struct, frozen=True):
+class DrillResultSchema(msgspec.Struct, frozen=True):
     """What a fault has done. It covers the time from the probe's creation until shortly after the server is back."""
 
     fault: _Fault
@@ -108,42 +116,42 @@ class DrillResultShape(msgspec.Struct, frozen=True):
     fires: int
     witnessed: int
     """How many runs of the probe have noted their own start on their servers, apart from the history."""
-    late: list[DrillFindingShape]
+    late: list[DrillFindingSchema]
     """Started a second or more after they were due."""
-    skipped: list[DrillFindingShape]
+    skipped: list[DrillFindingSchema]
     """Left out by the job's own rules, such as `concurrency: forbid`."""
-    missed: list[DrillFindingShape]
-    twice: list[DrillFindingShape]
-    lost: list[DrillFindingShape]
+    missed: list[DrillFindingSchema]
+    twice: list[DrillFindingSchema]
+    lost: list[DrillFindingSchema]
     """Runs whose result became unknown, as when a container ends with its agent."""
 
 
 @dataclass(eq=False, repr=False)
 class DrillRoutes(ContextResource, tag="cluster"):
-    _ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
+    _ask_server: Callable[[Member, FaultInjection | None], Awaitable[DrillServerStatus]]
     """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
 
     def _servers(self) -> dict[str, Member]:
         """Return the servers that have not left, by name."""
         members = sorted(self._cluster.members(), key=lambda member: member.name)
-        return {m.name: m for m in members if m.is_server and m.status in EXPECTED}
+        return {m.name: m for m in members if m.is_server and m.status in EXPECTED_STATUSES}
 
-    async def _poll_server(self, server: Member, injection: Strike | None = None) -> Condition:
+    async def _poll_server(self, server: Member, injection: FaultInjection | None = None) -> DrillServerStatus:
         """Return a server's condition. A server that does not respond gets a condition with that problem."""
-        if not server.alive:
-            return Condition(0, ("it is not alive",))
+        if not server.is_alive:
+            return DrillServerStatus(0, ("it is not alive",))
         try:
             return await self._ask_server(server, injection)
         except ConnectionError as error:
-            return Condition(0, (f"it can't be asked: {error}",))
+            return DrillServerStatus(0, (f"it can't be asked: {error}",))
 
-    async def _poll_servers(self, servers: Mapping[str, Member]) -> dict[str, Condition]:
+    async def _poll_servers(self, servers: Mapping[str, Member]) -> dict[str, DrillServerStatus]:
         return dict(zip(servers, await asyncio.gather(*map(self._poll_server, servers.values())), strict=True))
 
     # ---- the beginning
 
-    @route("POST /v1/drill", Need.ADMIN, errors=[409, 503, 507])
-    async def drill(self, request: web.Request, body: _DrillBody) -> DrillShape:
+    @route("POST /v1/drill", Permission.ADMIN, errors=[409, 503, 507])
+    async def drill(self, request: web.Request, body: _DrillBody) -> DrillSchema:
         """Kill or freeze the leader's agent in about three seconds. It comes back by itself.
 
         Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three
@@ -158,153 +166,160 @@ class DrillRoutes(ContextResource, tag="cluster"):
         conditions = await self._poll_servers(servers)
         leader, epoch = self._require_ready_leader(conditions)
         if expected_leader and expected_leader != leader:
-            raise Problem(409, f"{leader} leads now, not {expected_leader[:200]}: begin the drill again")
+            raise HttpError(409, f"{leader} leads now, not {expected_leader[:200]}: begin the drill again")
         now = self._now()
-        injection = Strike(fault, leader, epoch, now - now % SECOND + LEAD, frozen)
+        injection = FaultInjection(fault, leader, epoch, now - now % SECOND + FAULT_DELAY_NS, frozen)
         no_probe = self._find_probe_obstacle(injection, conditions)
         if not dry_run:
-            await self._schedule_fault(servers[leader], injection, by(request), probing=not no_probe)
-        shape = DrillShape(
+            await self._schedule_fault(servers[leader], injection, author_of(request), probing=not no_probe)
+        shape = DrillSchema(
             fault=fault,
             node=leader,
             pid=conditions[leader].pid,
-            at=rfc3339(injection.at),
+            at=format_rfc3339(injection.at),
             duration=format_duration(frozen),
             supervisor=conditions[leader].supervisor,
             others=[name for name in servers if name != leader],
-            probe=PROBE,
+            probe=DRILL_JOB_NAME,
             no_probe=no_probe,
         )
         return shape
 
-    def _require_ready_leader(self, conditions: Mapping[str, Condition]) -> tuple[str, int]:
+    def _require_ready_leader(self, conditions: Mapping[str, DrillServerStatus]) -> tuple[str, int]:
         """Return the leader and its epoch. Raises HttpError 409 if the cluster is not ready for a drill."""
         mirror, leader = self._mirror, self._cluster.leader()
-        if (probe := mirror.jobs.get(PROBE)) is not None:
-            if strike_of(probe.value) is None:
-                raise Problem(409, f"a drill needs the name of the job {PROBE}: give that job another name")
-            raise Problem(409, f"another drill is under way: wait for it, or end it by deleting the job {PROBE}")
+        if (probe := mirror.jobs.get(DRILL_JOB_NAME)) is not None:
+            if injection_of(probe.value) is None:
+                raise HttpError(409, f"a drill needs the name of the job {DRILL_JOB_NAME}: give that job another name")
+            raise HttpError(
+                409, f"another drill is under way: wait for it, or end it by deleting the job {DRILL_JOB_NAME}"
+            )
         if len(conditions) < 2:
-            raise Problem(409, "the cluster has no other server that could take over: add servers first")
-        if (pause := self._context.shown_pause) is not None and pause.holds:
-            raise Problem(409, "all scheduling is paused, so a drill would show nothing: resume it first")
+            raise HttpError(409, "the cluster has no other server that could take over: add servers first")
+        if (pause := self._context.shown_pause) is not None and pause.is_active:
+            raise HttpError(409, "all scheduling is paused, so a drill would show nothing: resume it first")
         if faults := [f"{name}: {fault}" for name, condition in conditions.items() for fault in condition.faults]:
-            raise Problem(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")
+            raise HttpError(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")
         if leader is None or leader not in conditions or mirror.epoch is None:
-            raise Problem(409, "no server leads at the moment: try again")
+            raise HttpError(409, "no server leads at the moment: try again")
         if conditions[leader].pid == 1:
-            raise Problem(
+            raise HttpError(
                 409,
                 f"the agent of {leader} is process 1 of its container, which can't be killed or frozen from inside: "
                 "start it under an init such as tini",
             )
         return leader, mirror.epoch.value.epoch
 
-    def _find_probe_obstacle(self, injection: Strike, conditions: Mapping[str, Condition]) -> str:
+    def _find_probe_obstacle(self, injection: FaultInjection, conditions: Mapping[str, DrillServerStatus]) -> str:
         """Return why the probe can't run throughout the drill; "" if it can."""
         usable = {name: condition for name, condition in conditions.items() if name not in self._mirror.drains}
         if not usable.keys() - {injection.node}:
             return "the other servers are drained"
-        if excluded := self._context.exclusions.at(probe_for(injection, disabled=False), injection.at):
-            return f"{excluded.by} excludes all jobs now"
+        if excluded := self._context.exclusions.find(build_probe_job(injection, disabled=False), injection.at):
+            return f"{excluded.description} excludes all jobs now"
         return next((f"on {name}, {one.no_probe}" for name, one in usable.items() if one.no_probe), "")
 
-    async def _schedule_fault(self, leader: Member, injection: Strike, author: str, *, probing: bool) -> None:
+    async def _schedule_fault(self, leader: Member, injection: FaultInjection, author: str, *, probing: bool) -> None:
         """Create the probe, and tell the leader when to inject the fault. Raises HttpError and StoreError."""
         catalog = self._catalog
         try:
-            await catalog.jobs.put(probe_for(injection, disabled=not probing), by=author, expect=0)
-        except EditConflict:
-            raise Problem(409, "another drill has just begun: wait for it") from None
+            await catalog.jobs.put(build_probe_job(injection, disabled=not probing), by=author, expect=0)
+        except EditConflictError:
+            raise HttpError(409, "another drill has just begun: wait for it") from None
         detail = (
             f"{injection.fault} for {format_duration(injection.frozen)}" if injection.frozen else injection.fault.value
         )
-        catalog.auditor.note(author, Action.DRILLED, ObjectKind.NODE, leader.name, detail)
+        catalog.auditor.record(author, AuditAction.DRILLED, ObjectKind.NODE, leader.name, detail)
         if faults := (await self._poll_server(leader, injection)).faults:
-            await catalog.jobs.delete(PROBE, by=author)  # Without the probe, the leader injects no fault.
-            raise Problem(409, f"the drill is called off. {leader.name}: {'; '.join(faults)}")
+            await catalog.jobs.delete(DRILL_JOB_NAME, by=author)  # Without the probe, the leader injects no fault.
+            raise HttpError(409, f"the drill is called off. {leader.name}: {'; '.join(faults)}")
 
     # ---- the result
 
-    @route("GET /v1/drill", Need.ADMIN, errors=[404, 409, 503])
-    async def drill_result(self, request: web.Request) -> DrillResultShape | None:
+    @route("GET /v1/drill", Permission.ADMIN, errors=[404, 409, 503])
+    async def drill_result(self, request: web.Request) -> DrillResultSchema | None:
         """What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
 
         200: The drill is over.
         204: It is not over yet. Ask again."""
-        probe, now = self._mirror.jobs.get(PROBE), self._now()
-        if probe is None or (injection := strike_of(probe.value)) is None:
-            raise Problem(404, "no drill is under way")
+        probe, now = self._mirror.jobs.get(DRILL_JOB_NAME), self._now()
+        if probe is None or (injection := injection_of(probe.value)) is None:
+            raise HttpError(404, "no drill is under way")
         if now < injection.at + injection.frozen:
             return None
         conditions = await self._poll_servers(self._servers())
-        target = conditions.get(injection.node, Condition(0))
+        target = conditions.get(injection.node, DrillServerStatus(0))
         if target.spared:
-            raise Problem(409, f"the drill was called off, and {injection.node} is unharmed: {target.spared}")
+            raise HttpError(409, f"the drill was called off, and {injection.node} is unharmed: {target.spared}")
         is_back = target.awake > injection.at and not target.faults
         since = probe.value.created
-        until = min(target.awake + AFTER, injection.latest_end) if is_back else injection.latest_end
+        until = min(target.awake + POST_RETURN_WATCH_NS, injection.latest_end) if is_back else injection.latest_end
         if now < until:
             return None
 
-        executions, _ = await self._context.executions.newest(Query(since=since))
+        executions, _ = await self._context.executions.newest(ExecutionQuery(since=since))
         probe_starts = [
             (fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until
         ]
         jobs = await self._collect_evidence(since, until, executions, probe_starts)
-        findings = [finding async for evidence in unhurried(jobs) for finding in judge(evidence)]
-        if now < until + SETTLING and any(finding.open for finding in findings):
+        findings = [finding async for evidence in cooperatively(jobs) for finding in find_anomalies(evidence)]
+        if now < until + SETTLE_TIMEOUT_NS and any(finding.may_still_start for finding in findings):
             return None
         findings += await self._find_lost_runs(injection)
         starts = (execution.started for execution in executions if execution.started is not None)
         assert self._mirror.epoch is not None, "a server has led"
         epoch = self._mirror.epoch.value
-        shape = DrillResultShape(
+        shape = DrillResultSchema(
             fault=injection.fault,
             node=injection.node,
-            at=rfc3339(injection.at),
-            passed=is_back and not any(finding.mishap in (Mishap.MISSED, Mishap.TWICE) for finding in findings),
+            at=format_rfc3339(injection.at),
+            passed=is_back
+            and not any(finding.anomaly in (FireAnomaly.MISSED, FireAnomaly.TWICE) for finding in findings),
             leader=epoch.node,
             leader_changes=epoch.epoch - injection.epoch,
             takeover_seconds=_to_seconds(epoch.claimed - injection.at) if epoch.epoch > injection.epoch else None,
             back_seconds=_to_seconds(target.awake - injection.at) if is_back else None,
             pid=target.pid if is_back else None,
-            silence_seconds=_to_seconds(silence(starts, since, until, now)),
+            silence_seconds=_to_seconds(longest_gap(starts, since, until, now)),
             jobs=len(jobs),
             fires=sum(len(evidence.due) for evidence in jobs),
             witnessed=len(probe_starts),
-            **{mishap.value: _group_by_job(one for one in findings if one.mishap is mishap) for mishap in Mishap},
+            **{mishap.value: _group_by_job(one for one in findings if one.anomaly is mishap) for mishap in FireAnomaly},
         )
         return shape
 
     async def _collect_evidence(
         self, since: TimeNs, until: TimeNs, executions: Sequence[Execution], probe_starts: Sequence[tuple[int, str]]
-    ) -> list[Evidence]:
+    ) -> list[DrillEvidence]:
         """Return what is known about each job that had fires in (since, until]."""
         by_job = defaultdict[str, list[Execution]](list)
         for execution in executions:
             by_job[execution.job].append(execution)
-        evidence: list[Evidence] = []
-        async for stored in unhurried(self._context.job_json.jobs()):
+        evidence: list[DrillEvidence] = []
+        async for stored in cooperatively(self._context.job_json.jobs()):
             job = stored.value
             if due := list(self._expected_fires(job, since, until)):
-                kept = min(job.retention.count or self._settings().retention_count, KEPT)
-                evidence.append(Evidence(job, due, by_job[job.name], kept, probe_starts if job.name == PROBE else ()))
+                kept = min(job.retention.count or self._settings().retention_count, MAX_RUNS_PER_JOB)
+                evidence.append(
+                    DrillEvidence(job, due, by_job[job.name], kept, probe_starts if job.name == DRILL_JOB_NAME else ())
+                )
         return evidence
 
     def _expected_fires(self, job: Job, since: TimeNs, until: TimeNs) -> Iterator[TimeNs]:
         """Yield the fires in (since, until] that the cluster has to start by the job's present definition."""
-        schedule = None if job.external or job.ephemeral or job.shadow else readable_schedule(job)
+        schedule = None if job.is_external or job.ephemeral or job.shadow else readable_schedule(job)
         fire = max(since, job.since)
         while schedule is not None and (fire := next_fire(job, schedule, fire)) is not None and fire <= until:
-            if self._context.exclusions.at(job, fire) is None:
+            if self._context.exclusions.find(job, fire) is None:
                 yield fire
 
-    async def _find_lost_runs(self, injection: Strike) -> list[Finding]:
+    async def _find_lost_runs(self, injection: FaultInjection) -> list[FireFinding]:
         """Return the runs that were lost since the fault, however long before it they began."""
-        lost, _ = await self._context.executions.newest(Query(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS)
+        lost, _ = await self._context.executions.newest(
+            ExecutionQuery(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS
+        )
         return [
-            Finding(Mishap.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
+            FireFinding(FireAnomaly.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
             for run in reversed(lost)
             if (run.finished or 0) >= injection.at
         ]
@@ -315,15 +330,15 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str
     because a misspelt `dry_run` would kill a server. Raises HttpError 400."""
     errors = [(name[:80], f"unknown field; there are {', '.join(_FIELDS)}") for name in body if name not in _FIELDS]
     fault, duration, node, dry_run = map(body.get, _FIELDS)
-    frozen = FROZEN if fault == DrillFault.FREEZE else 0
+    frozen = DEFAULT_FREEZE_NS if fault == DrillFault.FREEZE else 0
     if fault not in [*DrillFault]:
         errors.append(("fault", "must be kill or freeze"))
     elif duration is not None:
         try:
             if not frozen:
                 raise ValueError("only a freeze has one: leave it out")
-            if not SECOND <= (frozen := parse_with_unit(str(duration))) <= MAX_FROZEN:
-                raise ValueError(f"must be from 1s to {format_duration(MAX_FROZEN)}")
+            if not SECOND <= (frozen := parse_duration_with_unit(str(duration))) <= MAX_FREEZE_NS:
+                raise ValueError(f"must be from 1s to {format_duration(MAX_FREEZE_NS)}")
         except ValueError as error:
             errors.append(("duration", str(error)))
     if not isinstance(node, str | None):
@@ -335,12 +350,12 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str
     return DrillFault(fault), frozen, node or "", bool(dry_run)
 
 
-def _group_by_job(findings: Iterable[Finding]) -> list[DrillFindingShape]:
-    by_job = defaultdict[str, list[Finding]](list)
+def _group_by_job(findings: Iterable[FireFinding]) -> list[DrillFindingSchema]:
+    by_job = defaultdict[str, list[FireFinding]](list)
     for finding in findings:
         by_job[finding.job].append(finding)
     return [
-        DrillFindingShape(job, len({one.fire for one in same}), rfc3339(same[0].fire), same[0].detail)
+        DrillFindingSchema(job, len({one.fire for one in same}), format_rfc3339(same[0].fire), same[0].detail)
         for job, same in by_job.items()
     ]
 

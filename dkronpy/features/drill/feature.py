@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dkronpy.api.app import Resource
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.routing import Resource
 from dkronpy.features.drill.api import DrillRoutes
-from dkronpy.features.drill.service import PATH, Drilled
-from dkronpy.features.feature import Feature, Host
+from dkronpy.features.drill.service import DRILL_RPC_PATH, DrillService
+from dkronpy.features.feature import Feature, FeatureHost
 
 
 class DrillFeature(Feature):
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        self.drilled = Drilled(host)
-        self.tasks = [self.drilled.run]
-        self.lanes[PATH] = self.drilled.handler()
+        self.service = DrillService(host)
+        self.tasks = [self.service.run]
+        self.rpc_handlers[DRILL_RPC_PATH] = self.service.handler()
 
-    def routes(self, context: Context) -> Iterable[Resource]:
-        yield DrillRoutes(context, self.drilled.ask)
+    def routes(self, context: ApiContext) -> Iterable[Resource]:
+        yield DrillRoutes(context, self.service.request_status)

@@ -8,15 +8,15 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job import Catchup, Job
-from dkronpy.core.model.names import PROBE
-from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.names import DRILL_JOB_NAME
+from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
-RETURN: Final = 60 * SECOND
+RETURN_TIMEOUT_NS: Final = 60 * SECOND
 """How long the killed or frozen server has to come back."""
-AFTER: Final = 2 * SECOND
+POST_RETURN_WATCH_NS: Final = 2 * SECOND
 """How long the drill continues once the server is back, because its return can do harm, too."""
-SETTLING: Final = 30 * SECOND
+SETTLE_TIMEOUT_NS: Final = 30 * SECOND
 """How long the runs that were due at the end of the drill have to start."""
 
 
@@ -29,7 +29,7 @@ class DrillFault(StrEnum):
     """The agent gets SIGSTOP, and later SIGCONT."""
 
 
-class Strike(msgspec.Struct, frozen=True):
+class FaultInjection(msgspec.Struct, frozen=True):
     """A fault that hits `node` at the time `at`. `epoch` numbers its term as leader. A freeze lasts for `frozen`."""
 
     fault: DrillFault
@@ -41,10 +41,10 @@ class Strike(msgspec.Struct, frozen=True):
     @property
     def latest_end(self) -> TimeNs:
         """When the drill ends if the server does not come back."""
-        return self.at + self.frozen + RETURN + AFTER
+        return self.at + self.frozen + RETURN_TIMEOUT_NS + POST_RETURN_WATCH_NS
 
 
-class Condition(msgspec.Struct, frozen=True, omit_defaults=True):
+class DrillServerStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """What a server says about itself, before and during a drill."""
 
     pid: int
@@ -64,14 +64,14 @@ class Condition(msgspec.Struct, frozen=True, omit_defaults=True):
 # ---- The probe is a job that runs every second during a drill. Its definition also holds the planned fault, so that
 # every server knows of the drill and no second drill can begin.
 
-LEDGER: Final = "ledger"
+LEDGER_FILE: Final = "ledger"
 """Each run of the probe appends its scheduled time to this file in the job's directory."""
-PROBE_CONFIG: Final = {"shell": "true", "run_dir": "true", "command": f"echo $DKRON_FIRE_TIME >> ../{LEDGER}"}
+PROBE_CONFIG: Final = {"shell": "true", "run_dir": "true", "command": f"echo $DKRON_FIRE_TIME >> ../{LEDGER_FILE}"}
 
 
-def probe_for(injection: Strike, *, disabled: bool) -> Job:
+def build_probe_job(injection: FaultInjection, *, disabled: bool) -> Job:
     return Job(
-        PROBE,
+        DRILL_JOB_NAME,
         schedule="* * * * * *",
         disabled=disabled,
         tags={"server": "true:1"},
@@ -79,15 +79,19 @@ def probe_for(injection: Strike, *, disabled: bool) -> Job:
         executor="shell",
         executor_config=PROBE_CONFIG,
         expires_at=injection.latest_end,
-        catchup=Catchup(window=injection.frozen + RETURN + SETTLING),
-        notify=Notify(to=()),
+        catchup=Catchup(window=injection.frozen + RETURN_TIMEOUT_NS + SETTLE_TIMEOUT_NS),
+        notify=NotifySettings(to=()),
         notes="`dkron drill` has created this job. It is deleted when the drill is over.",
     )
 
 
-def strike_of(job: Job) -> Strike | None:
+def injection_of(job: Job) -> FaultInjection | None:
     """Return the fault that is stored in a probe job, or None for any other job."""
     try:
-        return msgspec.json.decode(job.metadata.get("drill", ""), type=Strike) if job.name == PROBE else None
+        return (
+            msgspec.json.decode(job.metadata.get("drill", ""), type=FaultInjection)
+            if job.name == DRILL_JOB_NAME
+            else None
+        )
     except msgspec.DecodeError:
         return None

@@ -10,17 +10,17 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import split_count
+from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.model.runs.explanation import why
-from dkronpy.core.planner.timing.fires import ON_TIME
+from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 """With these reasons, a run waits because of its job's own settings, which is not the drill's fault."""
 
 
-class Mishap(StrEnum):
+class FireAnomaly(StrEnum):
     """What can become of a fire, other than one start on time."""
 
     LATE = "late"
@@ -32,18 +32,18 @@ class Mishap(StrEnum):
     """The job ran, but its result is unknown."""
 
 
-class Finding(NamedTuple):
+class FireFinding(NamedTuple):
     """Something that went wrong with one fire of a job."""
 
-    mishap: Mishap
+    anomaly: FireAnomaly
     job: str
     fire: TimeNs
     detail: str
-    open: bool = False
+    may_still_start: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class DrillEvidence:
     """The fires of a job that were `due` during the drill, and its executions since the first of them.
 
     `ledger` has a (fire, node) for each process that logged its own start, because the run history can't show double or
@@ -56,7 +56,7 @@ class Evidence:
     ledger: Sequence[tuple[TimeNs, str]] = ()
 
 
-def judge(evidence: Evidence) -> Iterator[Finding]:
+def find_anomalies(evidence: DrillEvidence) -> Iterator[FireFinding]:
     """Yield what has gone wrong with a job's fires, oldest first."""
     scheduled = [execution for execution in evidence.executions if execution.trigger is Trigger.SCHEDULE]
     by_fire = defaultdict[int, list[Execution]](list)
@@ -76,37 +76,39 @@ def judge(evidence: Evidence) -> Iterator[Finding]:
             yield from _check_fire(evidence.job, fire, records, logged[fire])
 
 
-def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Counter[str]) -> Iterator[Finding]:
+def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Counter[str]) -> Iterator[FireFinding]:
     first_attempts = [record for record in records if record.attempt <= 1]  # a retry is meant to run again
     started = [record for record in first_attempts if record.started is not None]
     nodes = Counter(record.node for record in started) | logged
     run_ids = {record.group for record in started}
     if nodes.total() > 1 and (nodes.total() > _allowed_starts(job, len(nodes)) or len(run_ids) > 1):
-        yield Finding(Mishap.TWICE, job.name, fire, f"started on {', '.join(sorted(nodes.elements()))}")
+        yield FireFinding(FireAnomaly.TWICE, job.name, fire, f"started on {', '.join(sorted(nodes.elements()))}")
     if not records and not logged:
-        yield Finding(Mishap.MISSED, job.name, fire, "there is no record of it", open=True)
+        yield FireFinding(FireAnomaly.MISSED, job.name, fire, "there is no record of it", may_still_start=True)
     for record in first_attempts:
         if record.started is not None:
-            if record.started - fire >= ON_TIME and record.waited_for not in _QUEUED_REASONS:
-                yield Finding(Mishap.LATE, job.name, fire, f"by {(record.started - fire) / SECOND:.1f} s")
+            if record.started - fire >= ON_TIME_TOLERANCE_NS and record.waited_for not in _QUEUED_REASONS:
+                yield FireFinding(FireAnomaly.LATE, job.name, fire, f"by {(record.started - fire) / SECOND:.1f} s")
         elif record.state is State.SKIPPED:
-            yield Finding(Mishap.SKIPPED, job.name, fire, why(record))
+            yield FireFinding(FireAnomaly.SKIPPED, job.name, fire, explain_reason(record))
         elif record.state is State.MISSED:
             partly = f"it ran on {', '.join(sorted(nodes))}, but not on every node: {record.error}"
-            yield Finding(Mishap.MISSED, job.name, fire, partly if nodes else why(record))
+            yield FireFinding(FireAnomaly.MISSED, job.name, fire, partly if nodes else explain_reason(record))
         elif record.state is State.LOST and not logged[record.node]:
-            yield Finding(Mishap.MISSED, job.name, fire, f"it was lost on {record.node} before it was seen to start")
-        elif not record.state.final and record.reason not in _QUEUED_REASONS and not logged[record.node]:
-            detail = why(record) or f"{record.node} has not started it"
-            yield Finding(Mishap.MISSED, job.name, fire, detail, open=True)
+            yield FireFinding(
+                FireAnomaly.MISSED, job.name, fire, f"it was lost on {record.node} before it was seen to start"
+            )
+        elif not record.state.is_final and record.reason not in _QUEUED_REASONS and not logged[record.node]:
+            detail = explain_reason(record) or f"{record.node} has not started it"
+            yield FireFinding(FireAnomaly.MISSED, job.name, fire, detail, may_still_start=True)
 
 
 def _allowed_starts(job: Job, nodes: int) -> int:
     """Return how often a fire may start on this many nodes: once on each, up to the count in the job's tags."""
-    return min([nodes, *(count for _, count in map(split_count, job.tags.values()) if count is not None)])
+    return min([nodes, *(count for _, count in map(split_tag_count, job.tags.values()) if count is not None)])
 
 
-def silence(starts: Iterable[TimeNs], since: TimeNs, until: TimeNs, now: TimeNs) -> DurationNs:
+def longest_gap(starts: Iterable[TimeNs], since: TimeNs, until: TimeNs, now: TimeNs) -> DurationNs:
     """Return the longest gap between starts. Only gaps that begin in [since, until) count."""
     times = sorted([since, *(start for start in starts if start > since), now])
     return max((after - before for before, after in pairwise(times) if before < until), default=0)

@@ -9,15 +9,15 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.api.base.shapes import (
+from dkronpy.api.base.schemas import (
     Timestamp,
     time_or_null,
 )
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.features.dsari.model import SourceReport, SourceState
 
 
-class SourceShape(msgspec.Struct, frozen=True):
+class SourceSchema(msgspec.Struct, frozen=True):
     """A server's job directory and its state."""
 
     directory: str
@@ -38,14 +38,14 @@ class SourceShape(msgspec.Struct, frozen=True):
 class SourceRoutes(Resource, tag="jobs"):
     _sources: Callable[[], Sequence[SourceReport]]
 
-    @route("GET /v1/sources", Need.VIEW_ALL)
-    async def sources(self, request: web.Request) -> list[SourceShape]:
+    @route("GET /v1/sources", Permission.VIEW_ALL)
+    async def sources(self, request: web.Request) -> list[SourceSchema]:
         """This server's job directory and its state. Returns a list with the directory, or an empty list."""
         return [_describe_source(report) for report in self._sources()]
 
 
-def _describe_source(report: SourceReport) -> SourceShape:
-    return SourceShape(
+def _describe_source(report: SourceReport) -> SourceSchema:
+    return SourceSchema(
         directory=report.directory,
         state=report.state,
         looked_at=time_or_null(report.at),

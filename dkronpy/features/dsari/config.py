@@ -10,19 +10,19 @@ from difflib import get_close_matches
 from typing import Any, Final, cast
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.unknown_fields import suggested_field, unknown_fields
-from dkronpy.core.options.shell import shell_syntax
-from dkronpy.core.values.document import written_fields
-from dkronpy.core.values.environment import env_mistakes, environment_text
-from dkronpy.core.values.scalars import as_switch, as_whole
+from dkronpy.core.model.unknown_fields import find_unknown_fields, suggest_field
+from dkronpy.core.options.shell import find_shell_syntax
+from dkronpy.core.values.document import writable_fields
+from dkronpy.core.values.environment import find_env_mistakes, format_environment
+from dkronpy.core.values.scalars import as_bool, as_int
 from dkronpy.core.values.units import SECOND, format_duration, parse_duration
-from dkronpy.features.dsari.config_files import Merged
-from dkronpy.features.dsari.values import InvalidConfig, Problem, read_environment, to_text
+from dkronpy.features.dsari.config_files import MergedConfig
+from dkronpy.features.dsari.values import DsariConfigError, DsariProblem, read_environment, to_text
 
 _NAME_PATTERN: Final = re.compile(r"(?!\.\.?\Z)[- A-Za-z0-9_+.:@]{1,64}")
-GRACE: Final = 60.0
+DEFAULT_KILL_GRACE_SECONDS: Final = 60.0
 """The default time from TERM to KILL."""
-MAX_SECONDS: Final = 3650 * 86400
+MAX_DURATION_SECONDS: Final = 3650 * 86400
 _MINUTES_SECONDS_PATTERN: Final = re.compile(r"([0-9]{1,9}):([0-5]?[0-9](?:\.[0-9]*)?)")
 _IGNORED_KEYS: Final = {
     "data_dir": "start the servers with --data-dir",
@@ -41,7 +41,7 @@ JOB_KEYS: Final = frozenset(
         *("render_reports", "dkron"),
     }
 )
-TOP_KEYS: Final = frozenset(
+TOP_LEVEL_KEYS: Final = frozenset(
     {
         *("config_d", "environment", "shutdown_kill_runs", "jobs", "job_groups", "concurrency_groups", "dkron"),
         *_IGNORED_KEYS,
@@ -57,7 +57,7 @@ _SECTION_EXAMPLES: Final = {
     "concurrency_groups": "database: {max: 2}",
     "dkron": "retries: 2",
 }
-_JOB_FIELDS: Final = frozenset(field.encode_name for field in written_fields(Job))
+_JOB_FIELDS: Final = frozenset(field.encode_name for field in writable_fields(Job))
 
 
 @dataclass(frozen=True)
@@ -65,14 +65,14 @@ class DsariJob:
     """A job of dsari. `command` is quoted for a shell; times are in seconds, and 0 means no limit."""
 
     name: str
-    place: str
+    file: str
     command: str = ""
     append_run: bool = False
     schedule: str = ""
     timezone: str = ""
     environment: Mapping[str, str] = field(default_factory=dict[str, str])
     max_execution: float = 0
-    grace: float = GRACE
+    grace: float = DEFAULT_KILL_GRACE_SECONDS
     groups: tuple[str, ...] = ()
     concurrent: bool = False
     job_group: str = ""
@@ -92,29 +92,29 @@ class DsariConfig:
     environment: Mapping[str, str]
     kill_runs: bool
     extra: Mapping[str, Any]
-    warnings: tuple[Problem, ...]
+    warnings: tuple[DsariProblem, ...]
 
 
-def parse(merged: Merged) -> DsariConfig:
+def parse_config(merged: MergedConfig) -> DsariConfig:
     """Check a configuration. Raises DsariConfigError with all problems."""
     reader = _DsariConfigReader(merged)
     config = reader.config()
     if reader.problems:
-        raise InvalidConfig(list(dict.fromkeys(reader.problems)))  # a job group repeats them for each of its jobs
+        raise DsariConfigError(list(dict.fromkeys(reader.problems)))  # a job group repeats them for each of its jobs
     return config
 
 
 class _DsariConfigReader:
     """Reads a configuration, and collects problems and warnings."""
 
-    def __init__(self, merged: Merged) -> None:
+    def __init__(self, merged: MergedConfig) -> None:
         self._merged = merged
-        self.problems: list[Problem] = []
-        self.warnings: list[Problem] = []
+        self.problems: list[DsariProblem] = []
+        self.warnings: list[DsariProblem] = []
 
     def config(self) -> DsariConfig:
         top = _Section(self, self._merged.values, "", "")
-        top.known(TOP_KEYS)
+        top.warn_of_unknown_keys(TOP_LEVEL_KEYS)
         for key, instead in _IGNORED_KEYS.items():
             if key in self._merged.values:
                 top.warn(key, f"has no effect in dkronpy: {instead}")
@@ -126,52 +126,52 @@ class _DsariConfigReader:
             for group in set(job.groups) - groups.keys():
                 if similar := get_close_matches(group, groups, 1, _MIN_SIMILARITY):
                     text = f"{group!r} is not defined, so its max is 1: did you mean {similar[0]!r}?"
-                    self.warnings.append(Problem(f"{job.place}: jobs.{name}.concurrency_groups", text))
+                    self.warnings.append(DsariProblem(f"{job.file}: jobs.{name}.concurrency_groups", text))
         return DsariConfig(
             jobs=tuple(jobs[name] for name in sorted(jobs)),
             groups=groups,
             environment=top.environment(),
             kill_runs=top.flag("shutdown_kill_runs"),
             extra=top.entries("dkron"),
-            warnings=tuple(dict.fromkeys((*self._merged.unread, *self.warnings))),
+            warnings=tuple(dict.fromkeys((*self._merged.ignored_files, *self.warnings))),
         )
 
     def file_of(self, section: str) -> str:
         """Return the last file that has a top-level key, or "" if unknown."""
-        return self._merged.places.get(("", section), "")
+        return self._merged.defining_files.get(("", section), "")
 
     def _read_jobs(self, top: _Section) -> dict[str, DsariJob]:
         jobs: dict[str, DsariJob] = {}
         for name, section in self._sections(top, "jobs").items():
-            section.known(JOB_KEYS)
+            section.warn_of_unknown_keys(JOB_KEYS)
             jobs[name] = _read_job(name, section, section.text("job_group"))
         for group, section in self._sections(top, "job_groups").items():
-            section.known(JOB_KEYS | {"job_names"})
+            section.warn_of_unknown_keys(JOB_KEYS | {"job_names"})
             for name in section.texts("job_names"):
                 if not _NAME_PATTERN.fullmatch(name):
                     section.reject("job_names", f"{name[:80]!r} is not a valid job name")
                     continue
                 if name in jobs:
-                    section.warn("job_names", f"replaces the job {name!r} of {jobs[name].place}")
+                    section.warn("job_names", f"replaces the job {name!r} of {jobs[name].file}")
                 jobs[name] = _read_job(name, section, group)
         return jobs
 
     def _read_groups(self, top: _Section) -> dict[str, int]:
         groups: dict[str, int] = {}
         for name, section in self._sections(top, "concurrency_groups").items():
-            section.known({"max"})
-            groups[name] = section.whole("max", 1, 100_000)
+            section.warn_of_unknown_keys({"max"})
+            groups[name] = section.integer("max", 1, 100_000)
         return groups
 
     def _sections(self, top: _Section, key: str) -> dict[str, _Section]:
         sections: dict[str, _Section] = {}
         for name, value in top.entries(key).items():
-            place = self._merged.places.get((key, name), "")
+            place = self._merged.defining_files.get((key, name), "")
             if not _NAME_PATTERN.fullmatch(name):
                 text = f"{name[:80]!r} is not a valid name: use 1 to 64 letters, digits, blanks and . _ - + : @"
-                self.problems.append(Problem(f"{place}: {key}", text))
+                self.problems.append(DsariProblem(f"{place}: {key}", text))
             elif value is not None and not isinstance(value, dict):
-                self.problems.append(Problem(f"{place}: {key}.{name}", _not_an_object(key)))
+                self.problems.append(DsariProblem(f"{place}: {key}.{name}", _not_an_object(key)))
             else:
                 sections[name] = _Section(self, value or {}, place, f"{key}.{name}")
         return sections
@@ -186,21 +186,21 @@ class _Section:
         self.file = file
         self.path = path
 
-    def known(self, keys: Collection[str]) -> None:
+    def warn_of_unknown_keys(self, keys: Collection[str]) -> None:
         """Warn of unknown keys, and of unknown fields below `dkron`."""
         for key in self._values:
             if key not in keys:
                 self.warn(key[:80], f"is an unknown key{self._suggest_key(key, keys)}")
         extra = self._values.get("dkron") if "dkron" in keys else None
         if isinstance(extra, dict):
-            for field, text in unknown_fields(Job, {"executor": "shell", **extra}):
+            for field, text in find_unknown_fields(Job, {"executor": "shell", **extra}):
                 self.warn(f"dkron.{field}", f"is an {text}")
 
     def _suggest_key(self, key: str, keys: Collection[str]) -> str:
         corrected = _KEY_CORRECTIONS.get(key, "")
         if corrected not in keys and "dkron" in keys and key in _JOB_FIELDS:
             return f": write dkron: {{{key}: …}}"
-        similar = corrected if corrected in keys else suggested_field(key, keys)
+        similar = corrected if corrected in keys else suggest_field(key, keys)
         return f": did you mean {similar}?" if similar else ""
 
     def warn(self, key: str, text: str) -> None:
@@ -215,7 +215,7 @@ class _Section:
         return default if value is None else value
 
     def flag(self, key: str, *, default: bool = False) -> bool:
-        value = as_switch(self.value(key, default))
+        value = as_bool(self.value(key, default))
         if not isinstance(value, bool):
             self.reject(key, "must be true or false")
         return value is True
@@ -233,17 +233,21 @@ class _Section:
         except ValueError as error:
             self.reject(key, str(error))
             return default
-        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= MAX_SECONDS:
-            self.reject(key, f"must be seconds from 0 to {MAX_SECONDS}, or a duration such as 1h30m")
+        if (
+            isinstance(seconds, bool)
+            or not isinstance(seconds, int | float)
+            or not 0 <= seconds <= MAX_DURATION_SECONDS
+        ):
+            self.reject(key, f"must be seconds from 0 to {MAX_DURATION_SECONDS}, or a duration such as 1h30m")
             return default
         if isinstance(value, str) and _MINUTES_SECONDS_PATTERN.fullmatch(value):
             shown, hours = (format_duration(int(seconds * factor * SECOND)) for factor in (1, 60))
             self.warn(key, f"{value} is read as {shown}, as in dsari: write {shown}, or {hours} if you mean hours")
         return float(seconds)
 
-    def whole(self, key: str, default: int, maximum: int) -> int:
+    def integer(self, key: str, default: int, maximum: int) -> int:
         value = self.value(key, default)
-        number = as_whole(value.replace("_", "") if isinstance(value, str) else value)
+        number = as_int(value.replace("_", "") if isinstance(value, str) else value)
         if type(number) is not int or not 1 <= number <= maximum:
             self.reject(key, f"must be a whole number from 1 to {maximum}")
             return default
@@ -268,7 +272,7 @@ class _Section:
         value = self.value("environment", {})
         variables = read_environment(value, self.reject)
         if variables and isinstance(value, str):
-            for text in env_mistakes(environment_text(value)):
+            for text in find_env_mistakes(format_environment(value)):
                 self.warn("environment", text)
         return variables
 
@@ -283,7 +287,7 @@ class _Section:
             except ValueError as error:
                 self.reject(key, f"can't be split into words: {error}")
                 return ""
-            if syntax := shell_syntax(text):
+            if syntax := find_shell_syntax(text):
                 fix = "write [sh, -c, '…'], or put plain text in single quotes"
                 self.warn(key, f"contains {', '.join(syntax)}, which needs a shell: {fix}")
         else:
@@ -295,10 +299,10 @@ class _Section:
             self.reject(key, "is empty")
         return shlex.join(valid_words)
 
-    def _problem(self, key: str, text: str) -> Problem:
+    def _problem(self, key: str, text: str) -> DsariProblem:
         path = f"{self.path}.{key}" if self.path else key
         file = self.file or self._reader.file_of(key.partition(".")[0])
-        return Problem(f"{file}: {path}" if file else path, text)
+        return DsariProblem(f"{file}: {path}" if file else path, text)
 
 
 def _not_an_object(key: str) -> str:
@@ -308,14 +312,14 @@ def _not_an_object(key: str) -> str:
 def _read_job(name: str, section: _Section, job_group: str) -> DsariJob:
     return DsariJob(
         name=name,
-        place=section.file,
+        file=section.file,
         command=section.command("command"),
         append_run=section.flag("command_append_run"),
         schedule=section.text("schedule"),
         timezone=section.text("schedule_timezone"),
         environment=section.environment(),
         max_execution=section.seconds("max_execution", 0),
-        grace=section.seconds("max_execution_grace", GRACE),
+        grace=section.seconds("max_execution_grace", DEFAULT_KILL_GRACE_SECONDS),
         groups=tuple(dict.fromkeys(section.texts("concurrency_groups"))),
         concurrent=section.flag("concurrent_runs"),
         job_group=job_group,

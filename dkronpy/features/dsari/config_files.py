@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any, Final, cast
 
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.dsari.values import InvalidConfig, Problem
-from dkronpy.util.files.documents import Number, parse_one
-from dkronpy.util.files.text import FormatError, decoded, read_bytes
+from dkronpy.features.dsari.values import DsariConfigError, DsariProblem
+from dkronpy.util.files.documents import VerbatimFloat, parse_single_document
+from dkronpy.util.files.text import FormatError, decode_text, read_bytes
 
 _FORMAT_VERSION: Final = b"4"
 """This prefix is part of the digest. Raise it, and `RELEASE_OFFSET_NS` in `model.py`, when unchanged files give
@@ -34,18 +34,18 @@ _DEFAULT_DIRS: Final = ("~/.dsari/etc", "/usr/local/etc/dsari", "/etc/dsari")
 
 
 @dataclass(frozen=True)
-class Merged:
+class MergedConfig:
     values: dict[str, Any]
     files: tuple[str, ...]
     digest: str
     """Identifies the content of all files."""
-    newest: TimeNs
+    modified_at: TimeNs
     """When a file or directory last changed."""
-    included: Path
+    include_dir: Path
     """The directory of the further files, usually `config.d`."""
-    places: dict[tuple[str, str], str] = field(default_factory=dict[tuple[str, str], str])
+    defining_files: dict[tuple[str, str], str] = field(default_factory=dict[tuple[str, str], str])
     """The last file that defines an entry, such as ("jobs", "backup"), or a section, such as ("", "jobs")."""
-    unread: tuple[Problem, ...] = ()
+    ignored_files: tuple[DsariProblem, ...] = ()
     """Files that look like a part of the configuration, but are not read."""
 
 
@@ -60,12 +60,12 @@ def default_directory() -> Path:
     return Path("~/.dsari").expanduser()
 
 
-def read(directory: Path) -> Merged:
+def read_config_files(directory: Path) -> MergedConfig:
     """Read a directory. Raises DsariConfigError with a problem for each file that can't be read."""
     if directory.is_file():
-        raise InvalidConfig([Problem("", f"{directory} is a file: name the directory that holds it")])
-    problems: list[Problem] = []
-    ignored: list[Problem] = []
+        raise DsariConfigError([DsariProblem("", f"{directory} is a file: name the directory that holds it")])
+    problems: list[DsariProblem] = []
+    ignored: list[DsariProblem] = []
     values: dict[str, Any] = {}
     defining_files: dict[tuple[str, str], str] = {}
     digest = hashlib.sha256(_FORMAT_VERSION)
@@ -81,9 +81,9 @@ def read(directory: Path) -> Merged:
             emptied = {key for key, part in document.items() if part is None and isinstance(values.get(key), dict)}
             _merge(values, {key: part for key, part in document.items() if key not in emptied})
         except OSError as error:
-            problems.append(Problem(name, f"can't be read: {error.strerror}"))
+            problems.append(DsariProblem(name, f"can't be read: {error.strerror}"))
         except ValueError as error:
-            problems.append(Problem(name, str(error)))
+            problems.append(DsariProblem(name, str(error)))
         else:
             digest.update(f"{name}\0{len(content)}\0".encode(errors="surrogateescape") + content)
             names.append(name)
@@ -92,17 +92,17 @@ def read(directory: Path) -> Merged:
                 if isinstance(entries, dict):
                     defining_files.update({(section, str(key)): name for key in cast("dict[object, object]", entries)})
     if not names and not problems:
-        problems.append(Problem("", f"{directory} contains no dsari.yaml, dsari.json or config.d/*.yaml"))
+        problems.append(DsariProblem("", f"{directory} contains no dsari.yaml, dsari.json or config.d/*.yaml"))
     if problems:
-        raise InvalidConfig(problems)
+        raise DsariConfigError(problems)
     included = _include_dir(directory, values)
     for folder in (directory, included):
         if folder.exists():
             newest = max(newest, folder.stat().st_mtime_ns)
-    return Merged(values, tuple(names), digest.hexdigest(), newest, included, defining_files, tuple(ignored))
+    return MergedConfig(values, tuple(names), digest.hexdigest(), newest, included, defining_files, tuple(ignored))
 
 
-def signature(directory: Path, included: Path | None = None) -> object:
+def directory_signature(directory: Path, included: Path | None = None) -> object:
     """Return a value that changes when a main file of the directory or a file in `included` does. Reads no files."""
     versions: list[object] = []
     for folder, names in ((directory, _MAIN_FILES), (included or directory / "config.d", None)):
@@ -127,7 +127,7 @@ def _include_dir(directory: Path, values: dict[str, Any]) -> Path:
 
 
 def _list_files(
-    directory: Path, values: dict[str, Any], problems: list[Problem], ignored: list[Problem]
+    directory: Path, values: dict[str, Any], problems: list[DsariProblem], ignored: list[DsariProblem]
 ) -> Iterator[Path]:
     """Yield the files in order. Expects the main files to be merged into `values` before config.d is needed."""
     main = [directory / name for name in _MAIN_FILES]
@@ -140,7 +140,7 @@ def _list_files(
     except FileNotFoundError:
         return
     except OSError as error:
-        problems.append(Problem(_display_name(included, directory), f"can't be read: {error.strerror}"))
+        problems.append(DsariProblem(_display_name(included, directory), f"can't be read: {error.strerror}"))
         return
     problems += _broken_links([path for path in entries if path.suffix in _CONFIG_SUFFIXES], directory)
     yield from _without_shadowed_yml([path for path in files if path.suffix in _YAML_SUFFIXES], directory, ignored)
@@ -148,13 +148,13 @@ def _list_files(
     for path in files:
         name = path.name.lower().removesuffix(".txt")
         if path.suffix not in _CONFIG_SUFFIXES and name.endswith(_CONFIG_SUFFIXES):
-            ignored.append(Problem(_display_name(path, directory), f"is not read: rename it to {name}"))
+            ignored.append(DsariProblem(_display_name(path, directory), f"is not read: rename it to {name}"))
 
 
-def _broken_links(paths: list[Path], directory: Path) -> list[Problem]:
+def _broken_links(paths: list[Path], directory: Path) -> list[DsariProblem]:
     """Report links without a target. Ignoring them would remove their jobs, although a disk may just be unmounted."""
     return [
-        Problem(
+        DsariProblem(
             _display_name(path, directory), f"is a link to {path.readlink()}, which does not exist: mend or delete it"
         )
         for path in paths
@@ -162,12 +162,12 @@ def _broken_links(paths: list[Path], directory: Path) -> list[Problem]:
     ]
 
 
-def _without_shadowed_yml(paths: list[Path], directory: Path, ignored: list[Problem]) -> Iterator[Path]:
+def _without_shadowed_yml(paths: list[Path], directory: Path, ignored: list[DsariProblem]) -> Iterator[Path]:
     """Yield the files except each `.yml` that has the name of a `.yaml`, because dsari reads only the latter."""
     for path in paths:
         if path.suffix == ".yml" and (other := path.with_suffix(".yaml")) in paths:
             text = f"is not read, because there is {other.name}: delete one"
-            ignored.append(Problem(_display_name(path, directory), text))
+            ignored.append(DsariProblem(_display_name(path, directory), text))
         else:
             yield path
 
@@ -189,10 +189,10 @@ def _read_file(path: Path) -> tuple[bytes, TimeNs]:
 
 def _parse_file(path: Path, content: bytes) -> dict[str, Any]:
     """Return the object in a file. Raises ValueError with the place of a syntax error."""
-    text = decoded(content)
+    text = decode_text(content)
     if not text.strip():
         raise FormatError("is empty: write {} or delete it")
-    value = _keep_number_spelling(parse_one(text, path.suffix))
+    value = _keep_number_spelling(parse_single_document(text, path.suffix))
     # Unlike JSON, a half-written YAML file is often still valid, and would remove the jobs in its missing part.
     ends_at_block = len(content) % _WRITE_BLOCK_BYTES == 0
     if path.suffix != ".json" and ends_at_block and not content.endswith((b"\n", b"\r", b"\0")):
@@ -210,7 +210,7 @@ def _keep_number_spelling(value: object) -> object:
         return {key: _keep_number_spelling(part) for key, part in cast("dict[str, object]", value).items()}
     if isinstance(value, list):
         return [_keep_number_spelling(part) for part in cast("list[object]", value)]
-    if isinstance(value, Number):
+    if isinstance(value, VerbatimFloat):
         return float(value) if repr(float(value)) == str(value) else str(value)
     return value
 

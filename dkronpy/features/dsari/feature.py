@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from dkronpy.api.app import Resource
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.routing import Resource
 from dkronpy.cluster.config import JobDirRemove
 from dkronpy.core.model.faults import NodeCheck
 from dkronpy.features.dsari.api import SourceRoutes
@@ -14,13 +14,13 @@ from dkronpy.features.dsari.kinds import KINDS
 from dkronpy.features.dsari.metrics import JobDirectoryGauges
 from dkronpy.features.dsari.model import SourceReport, SourceState
 from dkronpy.features.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
-from dkronpy.features.feature import Feature, Host
+from dkronpy.features.feature import Feature, FeatureHost
 
 
 class DsariFeature(Feature):
     kinds = KINDS
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
         settings, catalog = host.settings(), host.catalog
         self._triggers = TriggerWatcher(
@@ -43,25 +43,25 @@ class DsariFeature(Feature):
             NodeCheck(
                 name="job-dir",
                 probe=self._directory_faults,
-                one="{node} can't apply its job directory",
-                several="Several servers can't apply their job directories",
+                single_node_title="{node} can't apply its job directory",
+                multi_node_title="Several servers can't apply their job directories",
                 advice="Until that is repaired, these jobs stay as they were. To check the files: dkron config "
                 "check DIRECTORY",
-                repaired="The job directory of {of} is in force again",
-                few=1,
+                resolved_text="The job directory of {of} is in force again",
+                max_separate_alarms=1,
             ),
             NodeCheck(
                 name="trigger-files",
                 probe=lambda: [self._triggers.fault] if self._triggers.fault else [],
-                one="The server {node} can't handle trigger files",
-                several="Several servers can't handle trigger files",
+                single_node_title="The server {node} can't handle trigger files",
+                multi_node_title="Several servers can't handle trigger files",
                 advice="Their runs wait. Check that trigger-dir is there, and that the server's user may write to it",
-                repaired="{of} handles trigger files again",
+                resolved_text="{of} handles trigger files again",
                 causes=("disk",),
             ),
         ]
 
-    def routes(self, context: Context) -> Iterable[Resource]:
+    def routes(self, context: ApiContext) -> Iterable[Resource]:
         yield SourceRoutes(self.sources)
 
     def sources(self) -> list[SourceReport]:

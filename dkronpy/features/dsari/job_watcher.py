@@ -16,16 +16,22 @@ import msgspec
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.dsari.config_files import signature
-from dkronpy.features.dsari.jobs import Content, load
+from dkronpy.features.dsari.config_files import directory_signature
+from dkronpy.features.dsari.jobs import JobDirectoryContent, load_job_directory
 from dkronpy.features.dsari.kinds import SOURCES
 from dkronpy.features.dsari.model import SourceReport, SourceState
-from dkronpy.features.dsari.sources import Sources
-from dkronpy.features.dsari.values import InvalidConfig
+from dkronpy.features.dsari.sources import DirectoryVersions
+from dkronpy.features.dsari.values import DsariConfigError
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.writing import EditConflict, HasDependents, JobError, JobNotFound, ParentNotFound
+from dkronpy.storage.catalog.writing import (
+    EditConflictError,
+    HasDependentsError,
+    JobError,
+    JobNotFoundError,
+    ParentNotFoundError,
+)
 from dkronpy.storage.store.contract import StoreError
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -33,12 +39,12 @@ log = logging.getLogger(__name__)
 #
 # Each write fails if the job has changed since it was read, so several servers and users can write at the same time.
 
-BATCH: Final = 100
+JOBS_PER_BATCH: Final = 100
 """The number of jobs handled before other tasks get a turn."""
 
 
 @dataclass(eq=False)
-class JobWriter:
+class DirectoryJobWriter:
     """Writes the content of the directory `source` while `is_current` returns true. Jobs that have disappeared are
     disabled and marked (`Job.removed_from`); with `delete` they are deleted with their history."""
 
@@ -54,7 +60,7 @@ class JobWriter:
         problems += await self._write_each(jobs, lambda name: self._put(jobs[name]))
         return [problem for problem in problems if problem]
 
-    def missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
+    def find_missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
         """Return the stored jobs and groups that came from the directory but are no longer in it."""
         stored_jobs = self.catalog.mirror.jobs.items()
         stored_groups = self.catalog.mirror.concurrency_groups.items()
@@ -70,7 +76,7 @@ class JobWriter:
                 await self._remove_group(name)
         return problems
 
-    def orphans(self, jobs: Mapping[str, Job]) -> list[str]:
+    def describe_orphans(self, jobs: Mapping[str, Job]) -> list[str]:
         """Return a problem for each job whose parent is no longer in the directory."""
         known = self.catalog.mirror.jobs
         return [
@@ -115,7 +121,7 @@ class JobWriter:
                         "job is no longer in its directory: disabled until it is back; its history is kept",
                         extra=self._log_fields(name),
                     )
-            except (EditConflict, JobNotFound):
+            except (EditConflictError, JobNotFoundError):
                 continue  # changed or deleted in the meantime
             return
 
@@ -156,11 +162,11 @@ class JobWriter:
             for number, name in enumerate(remaining, 1):
                 if not self.is_current():
                     return problems
-                if number % BATCH == 0:
+                if number % JOBS_PER_BATCH == 0:
                     await asyncio.sleep(0)
                 try:
                     await write(name)
-                except (ParentNotFound, HasDependents) as error:
+                except (ParentNotFoundError, HasDependentsError) as error:
                     deferred[name] = error
                 except JobError as error:
                     problems.append(f"job {name}: {error}")
@@ -185,8 +191,8 @@ def _is_user_created(record: Job | ConcurrencyGroup) -> bool:
 # files can be missing for a moment while they are saved or copied. An invalid directory changes nothing. Unchanged jobs
 # are not written, so several servers can follow the same directory.
 
-INTERVAL: Final = 0.5
-RETRY: Final = 5.0
+POLL_INTERVAL_SECONDS: Final = 0.5
+RETRY_DELAY_SECONDS: Final = 5.0
 """Seconds until the same content is applied again, if the store failed or jobs have disappeared."""
 
 
@@ -201,10 +207,12 @@ class JobWatcher:
         self._node = node
         self._catalog = catalog
         self._mirror = catalog.mirror
-        self._sources = Sources(catalog.store, catalog.mirror, time.time_ns)  # the clock that dates this server's files
+        self._sources = DirectoryVersions(
+            catalog.store, catalog.mirror, time.time_ns
+        )  # the clock that dates this server's files
         self._now = catalog.now
         self._delete = delete
-        self._threads = Threads(f"the job directory {path}")
+        self._threads = DaemonThreadPool(f"the job directory {path}")
         self._reload = asyncio.Event()
         self._included: Path | None = None
         """The directory of further files, according to the last configuration."""
@@ -224,7 +232,7 @@ class JobWatcher:
         while True:
             force = force or self._reload.is_set()
             self._reload.clear()
-            current = await self._threads.run(signature, self._path, self._included)
+            current = await self._threads.run(directory_signature, self._path, self._included)
             if force or (current == previous and current != applied):
                 settled = await self._sync(force=force)
                 if settled:
@@ -232,9 +240,9 @@ class JobWatcher:
                     force = False
                 else:
                     applied = None
-                    await self._sleep(RETRY)
+                    await self._sleep(RETRY_DELAY_SECONDS)
             previous = current
-            await self._sleep(INTERVAL)
+            await self._sleep(POLL_INTERVAL_SECONDS)
 
     async def _sleep(self, seconds: float) -> None:
         with suppress(TimeoutError):
@@ -245,7 +253,7 @@ class JobWatcher:
         """Read the directory and apply it. Returns false if that must be repeated."""
         try:
             content = await self._threads.run(self._read)
-        except InvalidConfig as error:
+        except DsariConfigError as error:
             self._report(SourceState.REFUSED, problems=map(str, error.problems))
             return True
         except Exception as error:
@@ -254,19 +262,19 @@ class JobWatcher:
             self._report(SourceState.REFUSED, problems=[f"the directory can't be read: {error!r}"])
             return True
         merged = content.merged
-        self._included = merged.included
+        self._included = merged.include_dir
         try:
             problems = None
             # If this server's content is the current one, its new content is newer, even if its files are older.
-            latest = force or self._sources.holds(self.report.directory, self.report.digest)
+            latest = force or self._sources.is_current(self.report.directory, self.report.digest)
             if await self._sources.claim(
-                self.report.directory, merged.digest, merged.newest, by=self._node, force=latest
+                self.report.directory, merged.digest, merged.modified_at, by=self._node, force=latest
             ):
                 problems = await self._apply(content, wait_for_missing=not force)
         except StoreError as error:
             self._report(SourceState.PENDING, content, problems=[f"cannot write to the store: {error}"])
             return False
-        if problems is None or not self._sources.holds(self.report.directory, merged.digest):
+        if problems is None or not self._sources.is_current(self.report.directory, merged.digest):
             source = self._mirror.table(SOURCES).get(self.report.directory)
             who = "another server" if source is None else source.value.by
             newer = f"{who} has newer files in {self._path}: update these files, or send HUP to use them"
@@ -275,29 +283,29 @@ class JobWatcher:
         self._report(SourceState.APPLIED, content, problems=problems)
         return not self._pending_removal_digest
 
-    async def _apply(self, content: Content, *, wait_for_missing: bool) -> list[str]:
+    async def _apply(self, content: JobDirectoryContent, *, wait_for_missing: bool) -> list[str]:
         """Write what differs. Removes missing jobs at once, or with `wait_for_missing` when the same content is applied
         again. Returns the problems. Raises StoreError."""
         source, digest, groups = self.report.directory, content.merged.digest, content.config.groups
-        writer = JobWriter(
+        writer = DirectoryJobWriter(
             self._catalog,
             source,
             by=f"directory {self._path} on {self._node}",
             delete=self._delete,
-            is_current=lambda: self._sources.holds(source, digest),
+            is_current=lambda: self._sources.is_current(source, digest),
         )
         problems = await writer.define(content.jobs, groups)
-        missing = writer.missing(content.jobs, groups)
+        missing = writer.find_missing(content.jobs, groups)
         if any(missing) and wait_for_missing and self._pending_removal_digest != digest:
             self._pending_removal_digest = digest
             return problems
         self._pending_removal_digest = ""
-        return [*problems, *await writer.remove(*missing), *writer.orphans(content.jobs)]
+        return [*problems, *await writer.remove(*missing), *writer.describe_orphans(content.jobs)]
 
-    def _read(self) -> Content:
+    def _read(self) -> JobDirectoryContent:
         """Read and check everything. Runs in a thread, because it can take seconds. Raises DsariConfigError."""
         # The tables are copied because the event loop changes them while this thread reads.
-        return load(
+        return load_job_directory(
             self._path,
             source=self.report.directory,
             now=self._now(),
@@ -308,7 +316,9 @@ class JobWatcher:
             channels=self._mirror.table(CHANNELS).copy(),
         )
 
-    def _report(self, state: SourceState, content: Content | None = None, *, problems: Iterable[str]) -> None:
+    def _report(
+        self, state: SourceState, content: JobDirectoryContent | None = None, *, problems: Iterable[str]
+    ) -> None:
         old = self.report
         new = msgspec.structs.replace(old, state=state, at=self._now(), problems=tuple(problems))
         if content is not None:

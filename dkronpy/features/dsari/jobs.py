@@ -9,18 +9,24 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.api.jobs.validation import checked_job, merge, warnings_of
-from dkronpy.core.model.job import Concurrency, Hash, Job
-from dkronpy.core.model.names import RECEIVERS, Names, is_made_from, name_for, told
-from dkronpy.core.planner.placement.targeting import JOB_GROUP
-from dkronpy.core.schedule.hashing import earlier_weekday
+from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
+from dkronpy.core.model.job import Concurrency, HashMethod, Job
+from dkronpy.core.model.names import (
+    RECIPIENT_FIELDS,
+    UniqueNameGenerator,
+    fields_from_mailto,
+    is_numbered_variant,
+    to_job_name,
+)
+from dkronpy.core.planner.placement.targeting import JOB_GROUP_KEY
+from dkronpy.core.schedule.hashing import weekday_change_note
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
-from dkronpy.features.alerts.model.untagged import ANY_SERVER
-from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse
-from dkronpy.features.dsari.config_files import Merged, read
-from dkronpy.features.dsari.rules import Translation, translated
-from dkronpy.features.dsari.values import InvalidConfig, Problem
+from dkronpy.features.alerts.model.untagged import ANY_SERVER_TAGS
+from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse_config
+from dkronpy.features.dsari.config_files import MergedConfig, read_config_files
+from dkronpy.features.dsari.rules import RuleTranslation, translate_rule
+from dkronpy.features.dsari.values import DsariConfigError, DsariProblem
 
 # ---- Job names.
 
@@ -34,14 +40,16 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
     removed: list[str] = []
     for job in stored:
         original = job.hash_id or job.name
-        if is_made_from(job.name, name_for(original)):  # otherwise hash_id was set for other reasons
+        if is_numbered_variant(job.name, to_job_name(original)):  # otherwise hash_id was set for other reasons
             former[original] = job.name
             removed += [job.name] if job.removed_from else []
     chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
-    names = Names(taken=[*chosen.values(), *removed])
+    names = UniqueNameGenerator(taken=[*chosen.values(), *removed])
     new = [job.name for job in config.jobs if job.name not in chosen]
-    for original in sorted(new, key=lambda name: name_for(name) != name):  # names that are valid here stay as they are
-        chosen[original] = names.new(original)
+    for original in sorted(
+        new, key=lambda name: to_job_name(name) != name
+    ):  # names that are valid here stay as they are
+        chosen[original] = names.generate(original)
     return chosen
 
 
@@ -59,29 +67,29 @@ _TIMING_FIELDS: Final = ("schedule", "timezone", "hash", "hash_id")
 """If one of these fields is set under the key `dkron`, the job's schedule is not translated."""
 
 
-class Document(NamedTuple):
+class DsariJobDocument(NamedTuple):
     """A converted job. `value` is its JSON for the API, and `original` its name in dsari. An import doesn't overwrite
     the `suggested_fields` of an existing job."""
 
     name: str
     original: str
-    place: str
+    file: str
     value: dict[str, Any]
-    only_new: tuple[str, ...]
-    translation: Translation
+    suggested_fields: tuple[str, ...]
+    translation: RuleTranslation
 
 
-class Content(NamedTuple):
+class JobDirectoryContent(NamedTuple):
     """The checked content of a job directory. `jobs` are ready to be stored."""
 
-    merged: Merged
+    merged: MergedConfig
     config: DsariConfig
-    documents: list[Document]
+    documents: list[DsariJobDocument]
     jobs: dict[str, Job]
-    warnings: tuple[Problem, ...]
+    warnings: tuple[DsariProblem, ...]
 
 
-def load(
+def load_job_directory(
     directory: Path,
     *,
     source: str,
@@ -89,64 +97,66 @@ def load(
     stored: Iterable[Job] = (),
     calendars: Container[str] | None = None,
     channels: Container[str] | None = None,
-) -> Content:
+) -> JobDirectoryContent:
     """Read and check a job directory. Its jobs belong to `source`. `stored` are the cluster's jobs. Raises
     InvalidConfig with all problems."""
-    merged = read(directory)
-    config = parse(merged)
+    merged = read_config_files(directory)
+    config = parse_config(merged)
     known = {job.name: job for job in stored}
-    converted = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
+    converted = convert_jobs(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
     jobs: dict[str, Job] = {}
-    problems: list[Problem] = []
+    problems: list[DsariProblem] = []
     warnings = [*config.warnings]
     for document in converted:
         try:
-            job = checked_job(
+            job = validate_job(
                 document.value, now=now, old=known.get(document.name), calendars=calendars, channels=channels
             )
         except SpecError as error:
-            problems += [Problem(_locate(document, field), text) for field, text in error.errors]
+            problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
-            warnings += [Problem(_locate(document, field), text) for field, text in warnings_of(job)]
-            warnings += [Problem(_locate(document, "schedule"), text) for text in document.translation.differences]
-            if job.hash is Hash.DSARI and (text := earlier_weekday(job.schedule, job.hash_id or job.name)):
-                warnings.append(Problem(_locate(document, "schedule"), text))
+            warnings += [DsariProblem(_locate(document, field), text) for field, text in find_warnings(job)]
+            warnings += [DsariProblem(_locate(document, "schedule"), text) for text in document.translation.differences]
+            if job.hash is HashMethod.DSARI and (text := weekday_change_note(job.schedule, job.hash_id or job.name)):
+                warnings.append(DsariProblem(_locate(document, "schedule"), text))
     if problems:
-        raise InvalidConfig(problems)
-    return Content(merged, config, converted, jobs, tuple(warnings))
+        raise DsariConfigError(problems)
+    return JobDirectoryContent(merged, config, converted, jobs, tuple(warnings))
 
 
-def documents(
+def convert_jobs(
     config: DsariConfig, stored: Iterable[Job] = (), running: Mapping[str, Job] | None = None
-) -> list[Document]:
+) -> list[DsariJobDocument]:
     """Convert all jobs. The `stored` jobs, from earlier versions of the configuration, keep their names. The jobs in
     `running` keep their run times as long as their schedule is unchanged."""
     names = unique_names(config, stored)
-    converted: list[Document] = []
+    converted: list[DsariJobDocument] = []
     for job in config.jobs:
         explicit = config.extra.keys() | job.extra.keys()
-        only_new = tuple(field for field in RECEIVERS if field not in explicit)
+        only_new = tuple(field for field in RECIPIENT_FIELDS if field not in explicit)
         name = names[job.name]
         own_times = not explicit.isdisjoint(_TIMING_FIELDS)
-        schedule = Translation(job.schedule) if own_times else _translate_schedule(job, (running or {}).get(name))
+        schedule = RuleTranslation(job.schedule) if own_times else _translate_schedule(job, (running or {}).get(name))
         value = _build_document(name, schedule.schedule, job, config)
-        converted.append(Document(name, job.name, job.place, value, only_new, schedule))
+        converted.append(DsariJobDocument(name, job.name, job.file, value, only_new, schedule))
     return converted
 
 
-def _translate_schedule(job: DsariJob, old: Job | None) -> Translation:
+def _translate_schedule(job: DsariJob, old: Job | None) -> RuleTranslation:
     """Translate the job's schedule, unless a release up to 0.2.0 has stored the same RRULE untranslated."""
-    new = translated(job.schedule, job.timezone, job.name)
+    new = translate_rule(job.schedule, job.timezone, job.name)
     if old is None or new.schedule == job.schedule or (old.schedule, old.timezone) != (job.schedule, job.timezone):
         return new
     fix = f"to move it to dsari's, add dkron: {{schedule: {json.dumps(new.schedule)}}}"
-    return Translation(job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",))
+    return RuleTranslation(
+        job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",)
+    )
 
 
-def _locate(document: Document, field: str) -> str:
+def _locate(document: DsariJobDocument, field: str) -> str:
     """Return where a job's field is in the directory."""
-    job = f"{document.place}: jobs.{document.original}"
+    job = f"{document.file}: jobs.{document.original}"
     for own_field, dsari_key in _DSARI_KEYS.items():
         if field == own_field or field.startswith(f"{own_field}."):
             return f"{job}.{dsari_key}{field[len(own_field) :]}"
@@ -157,9 +167,9 @@ def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig
     value: dict[str, Any] = {
         "schedule": schedule or "@manually",
         "timezone": job.timezone,
-        "hash": Hash.DSARI.value,
+        "hash": HashMethod.DSARI.value,
         # By default on any one server, because dsari runs a job on one machine.
-        "tags": {} if "tags" in config.extra or "tags" in job.extra else ANY_SERVER,
+        "tags": {} if "tags" in config.extra or "tags" in job.extra else ANY_SERVER_TAGS,
         "concurrency": Concurrency.ALLOW if job.concurrent else Concurrency.QUEUE_NEWEST,
         "concurrency_groups": list(job.groups),
         "metadata": _metadata(job),
@@ -169,16 +179,16 @@ def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig
     if job.concurrent:
         value["queue_limit"] = 1
     if (mailto := {**config.environment, **job.environment}.get("MAILTO")) is not None:
-        value |= told(mailto)
+        value |= fields_from_mailto(mailto)
     if name != job.name:
         value |= {"displayname": job.name, "hash_id": job.name}
     for extra in (config.extra, job.extra):
-        value = merge(value, {key: part for key, part in extra.items() if key != "name"})
+        value = merge_patch(value, {key: part for key, part in extra.items() if key != "name"})
     return {"name": name, **value}
 
 
 def _metadata(job: DsariJob) -> dict[str, str]:
-    group = {JOB_GROUP: job.job_group} if job.job_group else {}
+    group = {JOB_GROUP_KEY: job.job_group} if job.job_group else {}
     return group if job.reported else {**group, "render_reports": "false"}
 
 

@@ -8,7 +8,7 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dkronpy.cluster.metrics.gauges import labelled
+from dkronpy.cluster.metrics.gauges import labelled_gauge
 from dkronpy.features.dsari.model import SourceReport, SourceState
 
 
@@ -26,4 +26,4 @@ class JobDirectoryGauges(Collector):
             value=report.at / 1e9,
         )
         states = {name.value: float(name is report.state) for name in SourceState}
-        yield labelled("dkron_source_state", "1 for the job directory's current state.", "state", states)
+        yield labelled_gauge("dkron_source_state", "1 for the job directory's current state.", "state", states)

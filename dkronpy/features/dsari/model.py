@@ -9,8 +9,8 @@ import msgspec
 
 from dkronpy.core.values.units import TimeNs
 
-RELEASE_STEP: Final = 1 << 61
-AHEAD: Final = 4 * RELEASE_STEP
+RELEASE_STEP_NS: Final = 1 << 61
+RELEASE_OFFSET_NS: Final = 4 * RELEASE_STEP_NS
 """This offset is added to the modification times in the store. A release that reads the same files differently raises
 it by one step, so that its servers win during an upgrade. Older servers then report their files as outdated, instead of
 changing the jobs back."""

@@ -11,23 +11,28 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.job import Hash
+from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.icalendar import anchor, parse_icalendar
+from dkronpy.core.schedule.icalendar import default_start, parse_icalendar
 from dkronpy.core.schedule.recurrence import Frequency, Recurrence
-from dkronpy.core.schedule.zones import DAY, Span, Zone, zone_or_default
+from dkronpy.core.schedule.zones import DAY_SECONDS, OffsetSpan, Zone, zone_or_default
 from dkronpy.core.values.units import SECOND
 
 _SAMPLE_YEAR_SECONDS: Final = range(1_798_761_600, 1_830_297_600)
 """The seconds of 2027, in which fires are compared. With a fixed year, the same files always give the same jobs."""
 _SAMPLE_STEP_SECONDS: Final = 25 * 3600
 """Comparing fires every 25 hours reaches every hour of every weekday."""
-_UNIT_SECONDS: Final = {Frequency.DAILY: DAY, Frequency.HOURLY: 3600, Frequency.MINUTELY: 60, Frequency.SECONDLY: 1}
+_UNIT_SECONDS: Final = {
+    Frequency.DAILY: DAY_SECONDS,
+    Frequency.HOURLY: 3600,
+    Frequency.MINUTELY: 60,
+    Frequency.SECONDLY: 1,
+}
 _BY_DAY_PATTERN: Final = re.compile(r"BY(?:DAY|MONTHDAY|YEARDAY|WEEKNO)=", re.IGNORECASE)
 _UNTIL_PATTERN: Final = re.compile(r"UNTIL=\w+", re.IGNORECASE)
 
 
-class Translation(NamedTuple):
+class RuleTranslation(NamedTuple):
     """The schedule to store. `differences` say where its fires are not dsari's, and `reason` why it is rewritten."""
 
     schedule: str
@@ -35,15 +40,15 @@ class Translation(NamedTuple):
     reason: str = ""
 
 
-def translated(text: str, timezone: str, job: str) -> Translation:
+def translate_rule(text: str, timezone: str, job: str) -> RuleTranslation:
     """Return the schedule that fires as dsari's `text` does. `job` is the name in dsari. Other schedules than RRULEs
     stay as they are, and so do invalid ones."""
     if not text.upper().startswith("RRULE:") or "DTSTART" in text.upper():
-        return Translation(text)
+        return RuleTranslation(text)
     try:
-        rules = parse_icalendar(text, zone_or_default(timezone), job, Hash.DSARI).rules
+        rules = parse_icalendar(text, zone_or_default(timezone), job, HashMethod.DSARI).rules
     except ScheduleError:  # the job's validation reports this error
-        return Translation(text)
+        return RuleTranslation(text)
     spans = list(_constant_offset_spans(zone_or_default(timezone)))
     # A rule that ends before the sample year would have no fires to compare.
     endless = _UNTIL_PATTERN.sub("UNTIL=22000101", text)
@@ -64,7 +69,7 @@ def translated(text: str, timezone: str, job: str) -> Translation:
     reason = f"dsari takes the time that the rule leaves open in UTC, so the schedule is {start}{text}"
     if start.startswith(("TZ=", "DTSTART;")) and len({span.offset for span in spans}) > 1:
         reason += "; after a change of clocks, dsari runs it once at the old local time, which is not imitated"
-    return Translation(start + text, tuple(notes), reason if start else "")
+    return RuleTranslation(start + text, tuple(notes), reason if start else "")
 
 
 def _candidate_prefixes(job: str, offsets: Sequence[int]) -> Iterator[str]:
@@ -79,25 +84,27 @@ def _candidate_prefixes(job: str, offsets: Sequence[int]) -> Iterator[str]:
 
 def _dtstart(job: str, offset: int, parameters: str = "") -> str:
     """Return the line that starts a rule at dsari's time of day, on a clock that is `offset` seconds ahead of UTC."""
-    day, second = divmod(anchor(job, Hash.DSARI), DAY)
-    start = datetime.fromtimestamp(day * DAY + (second + offset) % DAY, UTC)
+    day, second = divmod(default_start(job, HashMethod.DSARI), DAY_SECONDS)
+    start = datetime.fromtimestamp(day * DAY_SECONDS + (second + offset) % DAY_SECONDS, UTC)
     return f"DTSTART{parameters}:{start:%Y%m%dT%H%M%S} "
 
 
-def _constant_offset_spans(zone: Zone) -> Iterator[Span]:
+def _constant_offset_spans(zone: Zone) -> Iterator[OffsetSpan]:
     """Yield the parts of the year in which the zone's offset is constant, without the days around its changes."""
     second = _SAMPLE_YEAR_SECONDS.start
     while second < _SAMPLE_YEAR_SECONDS.stop:
         span = zone.span(second)
-        yield span._replace(start=second + DAY, end=min(span.end, _SAMPLE_YEAR_SECONDS.stop) - DAY)
+        yield span._replace(start=second + DAY_SECONDS, end=min(span.end, _SAMPLE_YEAR_SECONDS.stop) - DAY_SECONDS)
         second = span.end
 
 
-def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Sequence[Span]) -> bool:
+def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Sequence[OffsetSpan]) -> bool:
     """Return whether the rule with this start has dsari's fires in all spans."""
     try:
-        candidate = parse(start + text, timezone, job=job, hash=Hash.DSARI)
-        references = [parse(_dtstart(job, span.offset) + text, timezone, job=job, hash=Hash.DSARI) for span in spans]
+        candidate = parse(start + text, timezone, job=job, hash=HashMethod.DSARI)
+        references = [
+            parse(_dtstart(job, span.offset) + text, timezone, job=job, hash=HashMethod.DSARI) for span in spans
+        ]
     except ScheduleError:  # with this start, the rule never fires
         return False
     for span, reference in zip(spans, references, strict=True):
@@ -113,5 +120,5 @@ def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Seq
 def _depends_on_start(rule: Recurrence, text: str) -> bool:
     """Return whether dsari's fires depend on the day on which it starts the rule."""
     if rule.frequency in _UNIT_SECONDS:
-        return DAY % (_UNIT_SECONDS[rule.frequency] * rule.interval) != 0
+        return DAY_SECONDS % (_UNIT_SECONDS[rule.frequency] * rule.interval) != 0
     return rule.interval > 1 or _BY_DAY_PATTERN.search(text) is None

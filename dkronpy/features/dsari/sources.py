@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.dsari.kinds import SOURCES
-from dkronpy.features.dsari.model import AHEAD, SourceRecord
+from dkronpy.features.dsari.model import RELEASE_OFFSET_NS, SourceRecord
 from dkronpy.storage.catalog.writing import Writer
 
 
-class Sources(Writer):
+class DirectoryVersions(Writer):
     """Stores the current version of each directory. The newest files win, and the larger digest breaks a tie."""
 
-    def holds(self, directory: str, digest: str) -> bool:
+    def is_current(self, directory: str, digest: str) -> bool:
         """Whether the version with this digest is the current one, as far as this server knows."""
         source = self._mirror.table(SOURCES).get(directory)
         return source is not None and source.value.digest == digest
@@ -21,7 +21,7 @@ class Sources(Writer):
         version is current afterwards."""
 
         def make(old: SourceRecord | None) -> SourceRecord:
-            changed = modified_at + AHEAD
+            changed = modified_at + RELEASE_OFFSET_NS
             if old is not None:
                 if old.digest == digest:
                     return old

@@ -10,17 +10,17 @@ from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
-from dkronpy.core.model.requests import PAST, TriggerSpec
+from dkronpy.core.model.requests import CLOCK_TOLERANCE_NS, TriggerSpec
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import LAST_SECOND, Zone, zone_or_default
-from dkronpy.core.values.environment import env_mistakes, environment_text
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.core.values.scalars import as_json, kind
-from dkronpy.core.values.times import parse_time, rfc3339
+from dkronpy.core.values.environment import find_env_mistakes, format_environment
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.scalars import as_json, describe_type
+from dkronpy.core.values.times import format_rfc3339, parse_time
 from dkronpy.core.values.units import HOUR, SECOND, TimeNs, parse_duration
 from dkronpy.features.dsari.values import read_environment, to_text
-from dkronpy.util.files.documents import parse_one
-from dkronpy.util.files.text import decoded
+from dkronpy.util.files.documents import parse_single_document
+from dkronpy.util.files.text import decode_text
 
 # ---- Times. Ambiguous ones are rejected.
 
@@ -74,7 +74,7 @@ def parse_trigger_time(text: str, zone: Zone, now: TimeNs) -> TimeNs:
     if _TIME_OF_DAY_PATTERN.fullmatch(text):
         today = zone.at(now).date()
         candidates = (parse_time(f"{today + timedelta(days):%Y/%m/%d} {text}", zone.to_utc) for days in range(-1, 3))
-        ns = next(time for time in candidates if time >= now - PAST)
+        ns = next(time for time in candidates if time >= now - CLOCK_TOLERANCE_NS)
     else:
         ns = parse_time(text, zone.to_utc)
     if not name:
@@ -100,8 +100,8 @@ def _parse_epoch(text: str, digits: str, fraction: str) -> TimeNs:
 #
 # All fields are optional. dsari does not have `parameters`. Unknown fields are kept with the run as the trigger's data.
 
-MAX_FILE: Final = 128_000
-MAX_DATA: Final = 8_000
+MAX_FILE_BYTES: Final = 128_000
+MAX_EXTRA_DATA_BYTES: Final = 8_000
 """The limit for a trigger file's unknown fields, as JSON."""
 _KNOWN_FIELDS: Final = ("environment", "parameters", "schedule_time", "schedule_timezone", "type", "description")
 _API_NAMES: Final = {
@@ -122,7 +122,7 @@ class TriggerFile(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def parse(content: bytes, suffix: str, *, written_at: TimeNs, now: TimeNs, timezone: str) -> TriggerFile:
+def parse_trigger_file(content: bytes, suffix: str, *, written_at: TimeNs, now: TimeNs, timezone: str) -> TriggerFile:
     """Read a trigger file.
 
     `written_at` is when it was written: the run is due then unless the file says otherwise. `timezone` is for
@@ -135,14 +135,14 @@ def parse(content: bytes, suffix: str, *, written_at: TimeNs, now: TimeNs, timez
     fields["env"] = read_environment(document.get("environment") or {}, lambda key, text: errors.append((key, text)))
     at = _read_due_time(document, timezone, now, errors)
     try:
-        spec = validated(TriggerSpec, fields)
+        spec = parse_document(TriggerSpec, fields)
     except SpecError as error:
         errors.extend((_file_field_name(field), message) for field, message in error.errors)
         spec = TriggerSpec()
     data = {name: value for name, value in document.items() if name not in _KNOWN_FIELDS}
     text = as_json(data) if data else ""
-    if len(text) > MAX_DATA:
-        errors.append(("", f"has too much data in unknown fields: at most {MAX_DATA} bytes are kept"))
+    if len(text) > MAX_EXTRA_DATA_BYTES:
+        errors.append(("", f"has too much data in unknown fields: at most {MAX_EXTRA_DATA_BYTES} bytes are kept"))
     if errors:
         raise SpecError(errors)
     spec = msgspec.structs.replace(spec, at=max(written_at, 1) if at is None else at)
@@ -151,23 +151,23 @@ def parse(content: bytes, suffix: str, *, written_at: TimeNs, now: TimeNs, timez
 
 def _warnings(data: Iterable[str], environment: object) -> Iterator[str]:
     if isinstance(environment, str):
-        yield from (f"environment: {mistake}" for mistake in env_mistakes(environment_text(environment)))
+        yield from (f"environment: {mistake}" for mistake in find_env_mistakes(format_environment(environment)))
     for name in data:
         if similar := get_close_matches(name[:64].lower(), _KNOWN_FIELDS, 1, _MIN_SIMILARITY):
             yield f"{name[:64]} is not a field and only kept as data: did you mean {similar[0]}?"
 
 
 def _parse_object(content: bytes, suffix: str) -> dict[str, Any]:
-    if len(content) > MAX_FILE:
-        raise SpecError([("", f"is too large: at most {MAX_FILE} bytes")])
+    if len(content) > MAX_FILE_BYTES:
+        raise SpecError([("", f"is too large: at most {MAX_FILE_BYTES} bytes")])
     try:
-        value = parse_one(decoded(content), suffix)
+        value = parse_single_document(decode_text(content), suffix)
     except ValueError as error:
         raise SpecError([("", str(error))]) from None
     if value is None:
         raise SpecError([("", "is empty: write {}")])
     if not isinstance(value, dict):
-        raise SpecError([("", f"must contain an object, at least {{}}, not {kind(value)}")])
+        raise SpecError([("", f"must contain an object, at least {{}}, not {describe_type(value)}")])
     document = cast("dict[str, Any]", value)
     try:
         as_json(document)
@@ -188,7 +188,7 @@ def _read_due_time(
     name = document.get("schedule_timezone")
     name = timezone if name is None else name
     if not isinstance(name, str):
-        errors.append(("schedule_timezone", f"must be a string, not {kind(name)}"))
+        errors.append(("schedule_timezone", f"must be a string, not {describe_type(name)}"))
         return None
     try:
         zone = zone_or_default(name)
@@ -200,7 +200,7 @@ def _read_due_time(
         return None
     text = None if isinstance(value, bool) else to_text(value)
     if text is None:
-        errors.append(("schedule_time", f"must be a time such as 2026-12-24 18:00, not {kind(value)}"))
+        errors.append(("schedule_time", f"must be a time such as 2026-12-24 18:00, not {describe_type(value)}"))
         return None
     try:
         ns = parse_trigger_time(text, zone, now)
@@ -208,7 +208,7 @@ def _read_due_time(
         errors.append(("schedule_time", str(error)))
         return None
     if not 0 < ns <= LAST_SECOND * SECOND:
-        errors.append(("schedule_time", f"is outside the years 1970 to {rfc3339(LAST_SECOND * SECOND)[:4]}"))
+        errors.append(("schedule_time", f"is outside the years 1970 to {format_rfc3339(LAST_SECOND * SECOND)[:4]}"))
     return ns
 
 

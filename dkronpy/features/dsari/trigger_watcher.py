@@ -21,14 +21,14 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import MILLISECOND, MINUTE, TimeNs
 from dkronpy.features.dsari.kinds import FILE_MARKS
 from dkronpy.features.dsari.model import FileMark
-from dkronpy.features.dsari.trigger_parser import MAX_FILE, parse
+from dkronpy.features.dsari.trigger_parser import MAX_FILE_BYTES, parse_trigger_file
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.requests import Requests
-from dkronpy.storage.catalog.writing import JobError, JobNotFound
+from dkronpy.storage.catalog.writers.requests import LeaderRequestWriter
+from dkronpy.storage.catalog.writing import JobError, JobNotFoundError
 from dkronpy.storage.store.contract import Guard, Put, Store, StoreError
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -38,22 +38,22 @@ log = logging.getLogger(__name__)
 # server succeeds. The new name holds the server's name and a number. All calls block. None follows symbolic links, as
 # other users can create files there.
 
-FILES: Final = ("trigger.json", "trigger.yaml", "trigger.yml")
-BAD: Final = "bad"
+TRIGGER_FILE_NAMES: Final = ("trigger.json", "trigger.yaml", "trigger.yml")
+INVALID_FILES_DIR: Final = "bad"
 """The subdirectory for invalid files, each with its error beside it."""
-KEPT_BAD: Final = 100
+MAX_INVALID_FILES_PER_JOB: Final = 100
 _CLAIM_NAME_PATTERN: Final = re.compile(r"\.claim-([0-9]{20})-([A-Za-z0-9_.~%-]+)(\.json|\.yaml)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class UnclaimedFile:
     job: str
     name: str
     written_at: TimeNs
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class ClaimedFile:
     """A file that a server has claimed. `number` grows with each of its claims."""
 
     job: str
@@ -78,10 +78,10 @@ class TriggerDirectory:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
-    def scan(self) -> tuple[list[Claim], list[Waiting]]:
+    def scan(self) -> tuple[list[ClaimedFile], list[UnclaimedFile]]:
         """Return the claimed and the unclaimed files, oldest first."""
-        claims: list[Claim] = []
-        unclaimed: list[Waiting] = []
+        claims: list[ClaimedFile] = []
+        unclaimed: list[UnclaimedFile] = []
         for job in self._list_jobs():
             try:
                 with suppress(_NoJobDirectoryError), self._open_job_dir(job) as directory:
@@ -92,25 +92,27 @@ class TriggerDirectory:
         claims.sort(key=lambda claim: claim.number)
         return claims, sorted(unclaimed, key=lambda file: (file.written_at, file.job, file.name))
 
-    def _classify(self, job: str, name: str, directory: int, claims: list[Claim], unclaimed: list[Waiting]) -> None:
+    def _classify(
+        self, job: str, name: str, directory: int, claims: list[ClaimedFile], unclaimed: list[UnclaimedFile]
+    ) -> None:
         match = _CLAIM_NAME_PATTERN.fullmatch(name)
-        if match is None and name not in FILES:
+        if match is None and name not in TRIGGER_FILE_NAMES:
             return
         try:
             status = os.stat(name, dir_fd=directory, follow_symlinks=False)
         except FileNotFoundError:
             return
         if match is None:
-            unclaimed.append(Waiting(job, name, status.st_mtime_ns))
+            unclaimed.append(UnclaimedFile(job, name, status.st_mtime_ns))
             return
-        claim = Claim(job, unquote(match[2]), int(match[1]), match[3], status.st_ctime_ns)
+        claim = ClaimedFile(job, unquote(match[2]), int(match[1]), match[3], status.st_ctime_ns)
         if claim.name == name:
             claims.append(claim)
 
-    def claim(self, file: Waiting, node: str, number: int) -> Claim | None:
+    def claim(self, file: UnclaimedFile, node: str, number: int) -> ClaimedFile | None:
         """Claim a file. Returns None if another server was faster."""
         suffix = ".json" if file.name.endswith(".json") else ".yaml"  # releases before 0.2.0 know no other
-        claim = Claim(file.job, node, number, suffix)
+        claim = ClaimedFile(file.job, node, number, suffix)
         try:
             with self._open_job_dir(file.job) as directory:
                 os.rename(file.name, claim.name, src_dir_fd=directory, dst_dir_fd=directory)
@@ -118,7 +120,7 @@ class TriggerDirectory:
             return None
         return claim
 
-    def read(self, claim: Claim) -> tuple[bytes, TimeNs] | None:
+    def read(self, claim: ClaimedFile) -> tuple[bytes, TimeNs] | None:
         """Return a claimed file's content and when it was written. Returns None if it is gone because another
         server has handled it. Raises ValueError if it can't be read or is not a regular file."""
         with suppress(FileNotFoundError), self._open_job_dir(claim.job) as directory:
@@ -134,33 +136,33 @@ class TriggerDirectory:
                 os.close(descriptor)
                 raise ValueError("is not a regular file")
             with open(descriptor, "rb") as file:
-                return file.read(MAX_FILE + 1), status.st_mtime_ns
+                return file.read(MAX_FILE_BYTES + 1), status.st_mtime_ns
         return None
 
-    def remove(self, claim: Claim) -> None:
+    def remove(self, claim: ClaimedFile) -> None:
         """Delete a claimed file that has been handled."""
         # Another server may have deleted the file already.
         with suppress(FileNotFoundError), self._open_job_dir(claim.job) as directory:
             os.unlink(claim.name, dir_fd=directory)
 
-    def set_aside(self, claim: Claim, error: str) -> str:
+    def set_aside(self, claim: ClaimedFile, error: str) -> str:
         """Move an invalid file to the subdirectory `bad`, with its error beside it. Returns its new path."""
         with suppress(_NoJobDirectoryError), self._open_job_dir(claim.job) as directory:
             with suppress(FileExistsError):
-                os.mkdir(BAD, 0o755, dir_fd=directory)
+                os.mkdir(INVALID_FILES_DIR, 0o755, dir_fd=directory)
             flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-            bad = os.open(BAD, flags, dir_fd=directory)
+            bad = os.open(INVALID_FILES_DIR, flags, dir_fd=directory)
             try:
                 stem = f"{claim.number:020d}-{quote(claim.node, safe='')}"
                 self._write(bad, f"{stem}.error", f"{error}\n".encode("utf-8", "backslashreplace"))
                 with suppress(FileNotFoundError):  # another server has done so
                     os.rename(claim.name, stem + claim.suffix, src_dir_fd=directory, dst_dir_fd=bad)
-                for name in sorted(os.listdir(bad))[: -2 * KEPT_BAD]:
+                for name in sorted(os.listdir(bad))[: -2 * MAX_INVALID_FILES_PER_JOB]:
                     if not stat.S_ISDIR(os.stat(name, dir_fd=bad, follow_symlinks=False).st_mode):
                         os.unlink(name, dir_fd=bad)
             finally:
                 os.close(bad)
-            return str(self._directory / claim.job / BAD / (stem + claim.suffix))
+            return str(self._directory / claim.job / INVALID_FILES_DIR / (stem + claim.suffix))
         return ""
 
     def _list_jobs(self) -> list[str]:
@@ -198,12 +200,12 @@ class TriggerDirectory:
 # there and its number is not above its server's mark, its run has already been triggered. Otherwise any server can
 # handle the file, because only one can commit.
 
-INTERVAL: Final = 1.0
-SETTLED: Final = 500 * MILLISECOND
+SCAN_INTERVAL_SECONDS: Final = 1.0
+MIN_FILE_AGE_NS: Final = 500 * MILLISECOND
 """A file must be unchanged for this time, because its author may still be writing it."""
-ORPHANED: Final = MINUTE
+ORPHANED_CLAIM_AGE_NS: Final = MINUTE
 """After this time, a server assumes that the server which claimed a file has stopped, and handles the file itself."""
-MAX_NUMBER: Final = 1 << 63
+MAX_CLAIM_NUMBER: Final = 1 << 63
 """Claims from this number on are ignored. No server made them, because its numbers are timestamps."""
 
 
@@ -215,11 +217,11 @@ class TriggerWatcher:
     node: str
     store: Store
     mirror: Mirror
-    requests: Requests
+    requests: LeaderRequestWriter
     now: Callable[[], TimeNs]
 
     def __post_init__(self) -> None:
-        self._threads = Threads("the trigger directory")
+        self._threads = DaemonThreadPool("the trigger directory")
         self._wake = asyncio.Event()
         self.fault = ""
         """Why the last scan failed; empty if it did not."""
@@ -240,7 +242,7 @@ class TriggerWatcher:
             except (OSError, StoreError) as error:
                 self._report(str(error))
             with suppress(TimeoutError):
-                async with asyncio.timeout(INTERVAL):
+                async with asyncio.timeout(SCAN_INTERVAL_SECONDS):
                     await self._wake.wait()
 
     async def scan(self) -> None:
@@ -248,14 +250,14 @@ class TriggerWatcher:
         claims, unclaimed = await self._threads.run(self.directory.scan)
         last = 0
         for claim in claims:
-            if claim.number >= MAX_NUMBER:
+            if claim.number >= MAX_CLAIM_NUMBER:
                 continue
             is_own = claim.node == self.node
             last = claim.number if is_own else last
-            if is_own or not 0 <= self.now() - claim.since < ORPHANED:
+            if is_own or not 0 <= self.now() - claim.since < ORPHANED_CLAIM_AGE_NS:
                 await self._try_handle(claim)
         for file in unclaimed:
-            if 0 <= self.now() - file.written_at < SETTLED:
+            if 0 <= self.now() - file.written_at < MIN_FILE_AGE_NS:
                 continue
             # After a clock is set back, numbers must still be above the mark.
             number = max(self.now(), last + 1, 1 + (await self._read_mark(self.node))[0])
@@ -264,7 +266,7 @@ class TriggerWatcher:
                 await self._try_handle(claim)
                 last = number
 
-    async def _try_handle(self, claim: Claim) -> None:
+    async def _try_handle(self, claim: ClaimedFile) -> None:
         """Handle a claim, and only log it if its file can't be accessed. Once a later claim raises the server's mark,
         this claim counts as handled, too."""
         try:
@@ -279,7 +281,7 @@ class TriggerWatcher:
                 )
             self._stuck.add(claim.name)
 
-    async def _handle(self, claim: Claim) -> None:
+    async def _handle(self, claim: ClaimedFile) -> None:
         while True:
             mark, revision = await self._read_mark(claim.node)
             if claim.number <= mark:
@@ -299,26 +301,28 @@ class TriggerWatcher:
                 break
         await self._threads.run(self.directory.remove, claim)
 
-    async def _trigger(self, claim: Claim, revision: int, content: bytes, written_at: TimeNs) -> int | None:
+    async def _trigger(self, claim: ClaimedFile, revision: int, content: bytes, written_at: TimeNs) -> int | None:
         """Trigger the run if the server's mark still has this revision. Return its number, or None if something has
         changed in the meantime.
 
         Raises SpecError, JobError or ValueError for an invalid file."""
         target = find_job(self.mirror, claim.job)
         if target is None:
-            raise JobNotFound(claim.job)
+            raise JobNotFoundError(claim.job)
         now, timezone = self.now(), target.value.timezone
         spec, data, warnings = await asyncio.to_thread(
-            parse, content, claim.suffix, written_at=min(written_at, now), now=now, timezone=timezone
+            parse_trigger_file, content, claim.suffix, written_at=min(written_at, now), now=now, timezone=timezone
         )
         for warning in warnings:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
         by, key = claim.node, self.mirror.keys.of(FILE_MARKS)(claim.node)
         return await self.requests.trigger(
             target.value.name,
-            lambda job, now: to_trigger(spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, past=True),
+            lambda job, now: to_trigger(
+                spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, allow_past=True
+            ),
             guards=[Guard(key, revision)],
-            beside=[Put(key, encode(FileMark(claim.number)))],
+            extra_operations=[Put(key, encode(FileMark(claim.number)))],
         )
 
     async def _read_mark(self, node: str) -> tuple[int, int]:

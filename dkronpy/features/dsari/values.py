@@ -7,32 +7,32 @@ from collections.abc import Callable
 from typing import Final, NamedTuple, cast
 
 from dkronpy.core.values.environment import as_env
-from dkronpy.core.values.scalars import kind, text_of
+from dkronpy.core.values.scalars import describe_type, scalar_text
 
 # ---- What is wrong, and where.
 
 
-class Problem(NamedTuple):
+class DsariProblem(NamedTuple):
     """An error or a warning. `location` is the file and, if known, the key; "" stands for the whole directory."""
 
-    place: str
+    location: str
     text: str
 
     def __str__(self) -> str:
-        return f"{self.place}: {self.text}" if self.place else self.text
+        return f"{self.location}: {self.text}" if self.location else self.text
 
 
-class InvalidConfig(Exception):
+class DsariConfigError(Exception):
     """An invalid configuration, with all its problems."""
 
-    def __init__(self, problems: list[Problem]) -> None:
+    def __init__(self, problems: list[DsariProblem]) -> None:
         super().__init__("; ".join(map(str, problems)))
         self.problems = problems
 
 
 # ---- Variables, and other values that are used as text.
 
-MAX_BITS: Final = 1000
+MAX_INTEGER_BITS: Final = 1000
 
 
 def read_environment(value: object, reject: Callable[[str, str], object]) -> dict[str, str]:
@@ -45,7 +45,7 @@ def read_environment(value: object, reject: Callable[[str, str], object]) -> dic
         reject("environment", str(error))
         return environment
     if not isinstance(variables, dict):
-        reject("environment", f"must be an object, as in environment: {{LEVEL: 1}}, not {kind(value)}")
+        reject("environment", f"must be an object, as in environment: {{LEVEL: 1}}, not {describe_type(value)}")
         return environment
     for name, part in cast("dict[str, object]", variables).items():
         if not name or "=" in name or "\0" in name:
@@ -63,6 +63,6 @@ def to_text(value: object) -> str | None:
     """Return a string, number or boolean as text; None for anything else, infinity, NaN and huge numbers."""
     if isinstance(value, float) and not math.isfinite(value):
         return None
-    if isinstance(value, int) and value.bit_length() > MAX_BITS:
+    if isinstance(value, int) and value.bit_length() > MAX_INTEGER_BITS:
         return None
-    return text_of(value)
+    return scalar_text(value)

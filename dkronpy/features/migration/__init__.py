@@ -1,12 +1,12 @@
 """Migrates jobs to this cluster from other schedulers. `sources/` has a folder for each of these old schedulers.
 
 A source's `importer.py` reads the old jobs, and `importer/plan.py` plans how to write them to a server. A job can begin
-as a shadow, whose fires are recorded but start nothing. `cutover/observer.py` on the leader then collects the old
+as a shadow, whose fires are recorded but start nothing. `cutover/poller.py` on the leader then collects the old
 scheduler's runs, and `compare/` matches them with the fires.
 
-`dkron take` starts the cutover, after which this cluster runs the job. `store/moves.py` stores the request, and
-`cutover/switcher.py` commits a revision of the job under which its fires wait. `cutover/asking.py` sends a request to
-each node, which calls the source's `driver.py` in a child process (`cluster/node/answering.py`). The driver stops the
-old job and returns the cutover time. `model/switching.py` turns that time into backdated revisions of the job.
+`dkron take` starts the cutover, after which this cluster runs the job. `store/migrations.py` stores the request, and
+`cutover/coordinator.py` commits a revision of the job under which its fires wait. `cutover/driver_client.py` sends a request to
+each node, which calls the source's `driver.py` in a child process (`cluster/node/migration_requests.py`). The driver stops the
+old job and returns the cutover time. `model/cutover_rules.py` turns that time into backdated revisions of the job.
 
 A server that starts in a data directory of Dkron imports it before becoming ready: see `takeover.py`."""

@@ -5,59 +5,59 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import partial
 
-from dkronpy.api.app import Resource
-from dkronpy.api.base.context import Context
-from dkronpy.features.feature import Feature, Host
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.routing import Resource
+from dkronpy.features.feature import Feature, FeatureHost
 from dkronpy.features.migration.api.comparisons import ComparisonRoutes
 from dkronpy.features.migration.api.crontabs import CrontabRoutes
+from dkronpy.features.migration.api.cutovers import CutoverRoutes
 from dkronpy.features.migration.api.hooks import MigrationHooks
-from dkronpy.features.migration.api.moves import MoveRoutes
 from dkronpy.features.migration.api.refresh import RefreshRoutes
-from dkronpy.features.migration.health import migration_checks
+from dkronpy.features.migration.health import build_migration_checks
 from dkronpy.features.migration.kinds import KINDS, TAKEOVER
-from dkronpy.features.migration.service import PATH, Mover, MovingTask
+from dkronpy.features.migration.service import REFRESH_PATH, MigrationService, MigrationTask
 from dkronpy.features.migration.sources.cron.pasted import read_pasted
-from dkronpy.features.migration.store.comparisons import Comparisons
-from dkronpy.features.migration.store.moves import Moves, MoveWriteHooks
-from dkronpy.features.migration.takeover import Successor
-from dkronpy.storage.catalog.mirror import Change
+from dkronpy.features.migration.store.comparisons import ComparisonStore
+from dkronpy.features.migration.store.migrations import MigrationWriteHooks, MigrationWriter
+from dkronpy.features.migration.takeover import DkronTakeover
+from dkronpy.storage.catalog.mirror import RecordChange
 
 
 class MigrationFeature(Feature):
     kinds = KINDS
-    write_hooks = (MoveWriteHooks(),)
+    write_hooks = (MigrationWriteHooks(),)
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
         catalog, mirror = host.catalog, host.mirror
-        self.moves = Moves(catalog.store, mirror, host.now)
-        self.comparisons = Comparisons(catalog.store, mirror, host.now, host.history, catalog.jobs)
-        self.mover = Mover(host, self.comparisons)
-        self._takeover = Successor(host.settings(), catalog, host.history, host.members, host.waiting)
+        self.migrations = MigrationWriter(catalog.store, mirror, host.now)
+        self.comparisons = ComparisonStore(catalog.store, mirror, host.now, host.history, catalog.jobs)
+        self.service = MigrationService(host, self.comparisons)
+        self._takeover = DkronTakeover(host.settings(), catalog, host.history, host.members, host.waiting)
         self._takeover.check_addresses()
         mirror.subscribe(self._yield_to_takeover, TAKEOVER)
 
         self.api_hooks = [MigrationHooks(mirror)]
-        self.term_tasks = [partial(MovingTask, self.mover)]
-        self.checks = migration_checks(host, self.comparisons, self._takeover)
-        self.lanes[PATH] = self.mover.handler()
+        self.term_tasks = [partial(MigrationTask, self.service)]
+        self.checks = build_migration_checks(host, self.comparisons, self._takeover)
+        self.rpc_handlers[REFRESH_PATH] = self.service.handler()
 
-    def routes(self, context: Context) -> Iterable[Resource]:
-        yield MoveRoutes(context, self.moves)
+    def routes(self, context: ApiContext) -> Iterable[Resource]:
+        yield CutoverRoutes(context, self.migrations)
         yield ComparisonRoutes(context, self.comparisons)
-        yield RefreshRoutes(self.mover.refresh)
+        yield RefreshRoutes(self.service.refresh)
         yield CrontabRoutes(context, read_pasted)
 
-    async def ready(self) -> None:
+    async def wait_until_ready(self) -> None:
         await self._takeover.run()
 
-    def hindrance(self) -> str | None:
-        return self._takeover.hindrance()
+    def leadership_blocker(self) -> str | None:
+        return self._takeover.blocking_reason()
 
     def warnings(self) -> Sequence[str]:
         return self._takeover.warnings()
 
-    def _yield_to_takeover(self, _: Sequence[Change]) -> None:
+    def _yield_to_takeover(self, _: Sequence[RecordChange]) -> None:
         """Resign as the leader of an empty cluster when another server is about to import Dkron's jobs."""
-        if self.hindrance():
+        if self.leadership_blocker():
             self._host.resign()

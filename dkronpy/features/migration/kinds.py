@@ -6,13 +6,15 @@ from dataclasses import replace
 from typing import Final
 
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import Move
-from dkronpy.features.migration.model.takeover import Takeover
-from dkronpy.storage.catalog.keys import LOCAL, SHARED
-from dkronpy.storage.catalog.kinds import Named, OnDelete, Single
+from dkronpy.features.migration.model.migration import Migration
+from dkronpy.features.migration.model.takeover import DkronTakeoverState
+from dkronpy.storage.catalog.keys import LOCAL_LIFE_CYCLE, SHARED_LIFE_CYCLE
+from dkronpy.storage.catalog.kinds import NamedKind, OnDelete, SingletonKind
 
-MOVES: Final = Named("moves", Move, replace(SHARED, job=OnDelete.DELETED))
-COMPARISONS: Final = Named("comparisons", ComparisonRecord, replace(LOCAL, job=OnDelete.DELETED), mirrored=False)
-TAKEOVER: Final = Single("takeover", Takeover, replace(LOCAL, job=OnDelete.KEPT))
+MIGRATIONS: Final = NamedKind("moves", Migration, replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED))
+COMPARISONS: Final = NamedKind(
+    "comparisons", ComparisonRecord, replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED), mirrored=False
+)
+TAKEOVER: Final = SingletonKind("takeover", DkronTakeoverState, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT))
 
-KINDS: Final = (MOVES, COMPARISONS, TAKEOVER)
+KINDS: Final = (MIGRATIONS, COMPARISONS, TAKEOVER)

@@ -10,24 +10,24 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.leader.resources import Term, TermTask
-from dkronpy.cluster.rpc.dialer import answered_within
+from dkronpy.cluster.leader.resources import TermContext, TermTask
+from dkronpy.cluster.rpc.dialer import rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.features.feature import Host
-from dkronpy.features.migration.cutover.asking import Asker
-from dkronpy.features.migration.cutover.observer import CHANGING, LOOKING, Observer
-from dkronpy.features.migration.cutover.switcher import Switcher
-from dkronpy.features.migration.kinds import MOVES
-from dkronpy.features.migration.store.comparisons import Comparisons
-from dkronpy.util.tasks import needed
+from dkronpy.features.feature import FeatureHost
+from dkronpy.features.migration.cutover.coordinator import CutoverCoordinator
+from dkronpy.features.migration.cutover.driver_client import DriverClient
+from dkronpy.features.migration.cutover.poller import LEADER_CHANGING_MESSAGE, POLL_TIMEOUT_SECONDS, OldSchedulerPoller
+from dkronpy.features.migration.kinds import MIGRATIONS
+from dkronpy.features.migration.store.comparisons import ComparisonStore
+from dkronpy.util.tasks import start_critical_task
 
-PATH: Final = "/lanes/refresh"
-WITHIN: Final = LOOKING + 5.0
+REFRESH_PATH: Final = "/lanes/refresh"
+REFRESH_TIMEOUT_SECONDS: Final = POLL_TIMEOUT_SECONDS + 5.0
 
 
-class Refreshed(msgspec.Struct, frozen=True):
+class RefreshResponse(msgspec.Struct, frozen=True):
     """The leader's response to a refresh. The request consists of the store revision that the caller has seen."""
 
     lacking: str
@@ -36,52 +36,54 @@ class Refreshed(msgspec.Struct, frozen=True):
     """The store revision that contains the poll's results."""
 
 
-_ENDPOINT: Final = RpcEndpoint(PATH, request_type=int, response_type=Refreshed)
+_ENDPOINT: Final = RpcEndpoint(REFRESH_PATH, request_type=int, response_type=RefreshResponse)
 
 
-class Mover:
+class MigrationService:
     """Polls the old schedulers and cuts jobs over while this server leads, and forwards refreshes otherwise."""
 
-    def __init__(self, host: Host, comparisons: Comparisons) -> None:
+    def __init__(self, host: FeatureHost, comparisons: ComparisonStore) -> None:
         self._host = host
         self._name = host.settings().node_name
         self._mirror = host.mirror
         self._comparisons = comparisons
-        self._observer: Observer | None = None
+        self._observer: OldSchedulerPoller | None = None
 
-    async def lead(self, term: Term) -> None:
+    async def lead(self, term: TermContext) -> None:
         """Run the leader's tasks until cancelled. The leader of a standby cluster does nothing."""
-        if self._host.held():
+        if self._host.is_scheduling_held():
             await asyncio.Event().wait()  # promoting the standby starts a new term, and so a new call
-        resources, ask = term.resources, Asker(term.questions, term.epoch.node).ask
-        self._observer = Observer(self._mirror, self._comparisons, ask, resources.members, resources.now)
-        tasks = [self._observer.run, Switcher(resources.catalog, ask, resources.members).run]
+        resources, ask = term.resources, DriverClient(term.node_requests, term.epoch.node).send
+        self._observer = OldSchedulerPoller(self._mirror, self._comparisons, ask, resources.members, resources.now)
+        tasks = [self._observer.run, CutoverCoordinator(resources.catalog, ask, resources.members).run]
         try:
             async with asyncio.TaskGroup() as group:
                 for task in tasks:
-                    needed(group, task(), task.__qualname__)
+                    start_critical_task(group, task(), task.__qualname__)
         finally:
             self._observer = None
 
     async def refresh(self) -> str:
         """Make the leader poll now, and wait for the results. Return why they are incomplete, or ""."""
-        if self._host.held():
+        if self._host.is_scheduling_held():
             return "this cluster stands by, and asks no old scheduler"
-        if not self._mirror.table(MOVES):
+        if not self._mirror.table(MIGRATIONS):
             return ""
         name = self._host.leader()
         leader = next((member for member in self._host.nodes() if member.name == name), None)
         if leader is None:
             return "no server leads"
         try:
-            async with answered_within(WITHIN, too_old="its release can't ask old schedulers: upgrade it"):
+            async with rpc_timeout(
+                REFRESH_TIMEOUT_SECONDS, unsupported_message="its release can't ask old schedulers: upgrade it"
+            ):
                 reply = await self._request_refresh(leader)
-                await self._mirror.reached(reply.revision)
+                await self._mirror.wait_for_revision(reply.revision)
         except ConnectionError as error:
             return f"the leader {name} has not asked the old schedulers yet: {error}"
         return reply.lacking
 
-    async def _request_refresh(self, leader: Member) -> Refreshed:
+    async def _request_refresh(self, leader: Member) -> RefreshResponse:
         if leader.name == self._name:
             return await self._poll(self._mirror.revision)
         address = leader.tags["rpc_addr"]
@@ -89,23 +91,25 @@ class Mover:
             self._host.dialer, self._name, self._host.rpc_keys, leader.name, address, self._mirror.revision
         )
 
-    async def _poll(self, revision: int) -> Refreshed:
+    async def _poll(self, revision: int) -> RefreshResponse:
         """Poll the old schedulers of all jobs that existed at a store revision."""
-        await self._mirror.reached(revision)
-        problem = CHANGING if self._observer is None else await self._observer.refresh()
-        return Refreshed(problem, self._mirror.revision)
+        await self._mirror.wait_for_revision(revision)
+        problem = LEADER_CHANGING_MESSAGE if self._observer is None else await self._observer.refresh()
+        return RefreshResponse(problem, self._mirror.revision)
 
     def handler(self) -> Handler:
         """Return the handler for other servers' refresh requests."""
-        return _ENDPOINT.request_handler(self._name, self._host.rpc_keys, self._poll, timeout_seconds=WITHIN + 1)
+        return _ENDPOINT.request_handler(
+            self._name, self._host.rpc_keys, self._poll, timeout_seconds=REFRESH_TIMEOUT_SECONDS + 1
+        )
 
 
 @dataclass(eq=False)
-class MovingTask(TermTask):
+class MigrationTask(TermTask):
     """Runs the migration service for as long as this server is the leader."""
 
-    service: Mover
-    term: Term
+    service: MigrationService
+    term: TermContext
 
     async def run(self) -> None:
         await self.service.lead(self.term)

@@ -23,11 +23,11 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import DumpError
-from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.kinds import TAKEOVER
-from dkronpy.features.migration.model.takeover import RaftLog, Takeover
+from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
-from dkronpy.features.migration.sources.dkron.importer import mapped
+from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.writing import JobError, Writer
 from dkronpy.storage.history.contract import History, HistoryError
@@ -36,18 +36,18 @@ from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
 
-AUTHOR: Final = "takeover"
-LOOK: Final = 0.1
-RETRY: Final = 1.0
-MOST_LEFT_OUT: Final = 100
-START_DELAY: Final = 5 * SECOND
+EDIT_AUTHOR: Final = "takeover"
+POLL_INTERVAL_SECONDS: Final = 0.1
+WRITE_RETRY_SECONDS: Final = 1.0
+MAX_LISTED_REJECTED_JOBS: Final = 100
+MAX_START_DELAY_NS: Final = 5 * SECOND
 """A fire that was due this shortly before Dkron's last write may not have started yet."""
-PACKAGE_DATA: Final = Path("/dkron.data")
+PACKAGE_DATA_DIR: Final = Path("/dkron.data")
 """The directory in which Dkron keeps its data if it was installed from a system package."""
 DKRON_1_FILE: Final = "dkron.db"
 
 
-class Successor(Writer):
+class DkronTakeover(Writer):
     """Carries out one server's part of the takeover, and sets `waiting` when it must wait for other servers."""
 
     def __init__(
@@ -79,22 +79,22 @@ class Successor(Writer):
             log.warning("unlike Dkron, this server only listens on loopback by default: set %s", names)
 
     @property
-    def _state(self) -> Takeover:
+    def _state(self) -> DkronTakeoverState:
         stored = self._mirror.get(TAKEOVER, None)
-        return Takeover() if stored is None else stored.value
+        return DkronTakeoverState() if stored is None else stored.value
 
-    async def _update_state(self, change: Callable[[Takeover], Takeover]) -> None:
-        await self._update(TAKEOVER, None, lambda old: change(old or Takeover()))
+    async def _update_state(self, change: Callable[[DkronTakeoverState], DkronTakeoverState]) -> None:
+        await self._update(TAKEOVER, None, lambda old: change(old or DkronTakeoverState()))
 
-    def hindrance(self) -> str | None:
+    def blocking_reason(self) -> str | None:
         """Return why no job may fire yet, or None. A server without Dkron's data only waits for live servers."""
         state = self._state
         if state.ended or not state.logs:
             return None
-        return state.progress() if self._has_data or any(map(self._is_alive, state.logs)) else None
+        return state.describe_progress() if self._has_data or any(map(self._is_alive, state.logs)) else None
 
     def _is_alive(self, server: str) -> bool:
-        return any(member.name == server and member.alive and not _is_dkron(member) for member in self._members())
+        return any(member.name == server and member.is_alive and not _is_dkron(member) for member in self._members())
 
     async def run(self) -> None:
         """Return once the cluster has Dkron's jobs, or needs none from this server. The mirror must be loaded. Raises
@@ -107,11 +107,11 @@ class Successor(Writer):
                 if data is not None:
                     await self._offer(data)
                 elif self._name in self._state.logs and not self._state.ended:
-                    await self._update_state(lambda state: state.without(self._name))
+                    await self._update_state(lambda state: state.without_offer(self._name))
                 break
             except (StoreError, HistoryError) as error:
                 log.warning("can't take over Dkron's jobs; trying again: %s", error)
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(WRITE_RETRY_SECONDS)
         if self._has_data and self._state.taker:
             await self._check_for_newer_data(data)
         for warning in self.warnings():
@@ -127,35 +127,35 @@ class Successor(Writer):
 
     async def _offer(self, data: DkronData) -> None:
         """Offer this server's Raft log until the takeover ends, and import the data if this server is chosen."""
-        own_log, last_message = RaftLog(data.term, data.index, data.voters), ""
+        own_log, last_message = RaftLogPosition(data.term, data.index, data.voters), ""
 
-        def offering(state: Takeover) -> Takeover:
+        def offering(state: DkronTakeoverState) -> DkronTakeoverState:
             used = any(not job.value.source for job in self._mirror.jobs.values())
             alone = self._settings.take_over is TakeOver.ALONE and not self._is_alive(state.taker)
-            return state.offering(self._name, own_log, alone=alone, used=used, now=self._catalog.now())
+            return state.with_offer(self._name, own_log, alone=alone, has_jobs=used, now=self._catalog.now())
 
         while not (state := self._state).ended:
             # The offer is checked in every round, because a starting server may switch to another server's store.
             if offering(state) != state:
                 await self._update_state(offering)
             elif state.taker == self._name:
-                await self._import_data(data, catch_up=state.newest == self._name and not state.awaited)
+                await self._import_data(data, catch_up=state.newest_server == self._name and not state.missing_voters)
             else:
-                if state.progress() != last_message:
-                    last_message = state.progress()
+                if state.describe_progress() != last_message:
+                    last_message = state.describe_progress()
                     log.info("%s", last_message)
                 self._waiting.set()
-                await asyncio.sleep(LOOK)
+                await asyncio.sleep(POLL_INTERVAL_SECONDS)
 
     # ---- the import
 
     async def _import_data(self, data: DkronData, *, catch_up: bool) -> None:
         """Write the jobs and executions. With `catch_up`, the fires since Dkron stopped are still due."""
-        jobs = await asyncio.to_thread(mapped, data.dump, now=self._catalog.now())
+        jobs = await asyncio.to_thread(convert_dump, data.dump, now=self._catalog.now())
         backup = JobBackup((job.document for job in jobs if not job.problem), self._mirror)
         since = _unfired_since(data, jobs) if catch_up else {}
         try:
-            await backup.store(self._catalog.jobs, by=AUTHOR, since=since)
+            await backup.store(self._catalog.jobs, by=EDIT_AUTHOR, since=since)
         except JobError as error:
             raise StartError(f"jobs have changed during the takeover ({error}): start this server again") from error
         imported = [job for job in jobs if not job.problem and job.name in backup.jobs]
@@ -163,14 +163,14 @@ class Successor(Writer):
         refused = [(job.name, job.problem) for job in jobs if job.problem]
         refused += [(name, str(error)) for name, error in backup.refused]
         _log_changes(imported, refused)
-        left_out = tuple(name for name, _ in refused[:MOST_LEFT_OUT])
+        left_out = tuple(name for name, _ in refused[:MAX_LISTED_REJECTED_JOBS])
         await self._update_state(lambda state: replace(state, ended=self._catalog.now(), left_out=left_out))
         log.info(
             "took over %d of Dkron's %d jobs and %d executions from %s; its files are unchanged",
             *(len(imported), len(jobs), executions, self._raft_dir),
         )
 
-    async def _write_executions(self, job: Mapped) -> int:
+    async def _write_executions(self, job: ImportedJob) -> int:
         """Write the job's executions to the history, and return how many were valid."""
         parsed = []
         for execution in job.executions:
@@ -195,7 +195,7 @@ class Successor(Writer):
         if data is None or data.index <= state.logs[state.taker].index:
             return
         # If a quorum offered its logs, extra entries from before the takeover don't count: Dkron never committed them.
-        if data.written > state.ended or state.awaited:
+        if data.last_written > state.ended or state.missing_voters:
             self._newer_data_warning = (
                 f"{self._raft_dir} has changes that were not taken over: dkron import dkron {self._raft_dir} --replace "
                 "imports them"
@@ -203,7 +203,7 @@ class Successor(Writer):
 
     def faults(self) -> list[str]:
         """Return a message if some nodes still run Dkron. Jobs that also have other nodes would skip them silently."""
-        if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
+        if remaining := sorted(member.name for member in self._members() if member.is_alive and _is_dkron(member)):
             return [f"Dkron still runs on {join_names(remaining)}: these nodes get no jobs until you replace it"]
         return []
 
@@ -219,11 +219,9 @@ class Successor(Writer):
 
     def _describe_other_data(self) -> str:
         """Return another place where a Dkron has left its data, and how to import it."""
-        hidden = os.path.isdir(PACKAGE_DATA) and not os.access(PACKAGE_DATA, os.X_OK)
-        if hidden or is_data_dir(PACKAGE_DATA):
-            return (
-                f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft_dir} for this server's user, and start again"
-            )
+        hidden = os.path.isdir(PACKAGE_DATA_DIR) and not os.access(PACKAGE_DATA_DIR, os.X_OK)
+        if hidden or is_data_dir(PACKAGE_DATA_DIR):
+            return f"{PACKAGE_DATA_DIR}: stop both, copy its raft/ to {self._raft_dir} for this server's user, and start again"
         name = next(iter(self._settings.backend_machine), DKRON_1_FILE)
         if not os.path.isfile(name):
             return ""
@@ -245,7 +243,7 @@ def _is_dkron(member: Member) -> bool:
     return "rpc_addr" in member.tags and "dkron_version" not in member.tags
 
 
-def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, TimeNs]:
+def _unfired_since(data: DkronData, jobs: Sequence[ImportedJob]) -> dict[str, TimeNs]:
     """Return for each job the time after which Dkron has started none of its fires."""
     since = {}
     for source, job in zip(data.dump.jobs, jobs, strict=True):
@@ -254,11 +252,13 @@ def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, TimeNs]
         except ValueError:  # the next fire is after the year 2262, so none is overdue
             continue
         # Dkron stores a job's next fire before it starts a run, but not when it skips one, so `next` may be stale.
-        since[job.name] = max(next_fire - 1, data.written - START_DELAY, *(run["group"] or 0 for run in job.executions))
+        since[job.name] = max(
+            next_fire - 1, data.last_written - MAX_START_DELAY_NS, *(run["group"] or 0 for run in job.executions)
+        )
     return since
 
 
-def _log_changes(imported: Sequence[Mapped], refused: Sequence[tuple[str, str]]) -> None:
+def _log_changes(imported: Sequence[ImportedJob], refused: Sequence[tuple[str, str]]) -> None:
     """Log each difference once, with the jobs that it concerns."""
     changes: dict[str, list[str]] = {}
     for job in imported:

@@ -6,22 +6,23 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from dkronpy.core.model.job import Job, JobState
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.recording import (
-    BEFORE,
-    JobRecord,
-    Recording,
-    kind,
-    pauses_of,
+    LOOKBACK_NS,
+    ClusterRecording,
+    RecordedJob,
+    collect_pauses,
+    definitions_since_creation,
+    retention_category,
     scheduling_since,
-    since_creation,
 )
 from dkronpy.features.standby.kinds import PAIRING
-from dkronpy.storage.backup.file import Header, Line, Run, Value
+from dkronpy.storage.backup.file import BackupExecution, BackupHeader, BackupLine, BackupValue
 from dkronpy.storage.catalog.keys import Keys
 
 _NEEDED_RECORD_KINDS = frozenset(
@@ -29,48 +30,48 @@ _NEEDED_RECORD_KINDS = frozenset(
 )
 
 
-def from_backup(lines: Iterable[Line], source: str, start: TimeNs) -> Recording:
+def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: TimeNs) -> ClusterRecording:
     """Return what a backup says about the time from `start` on."""
     keys, version = Keys("", [PAIRING]), ""
     stored: defaultdict[str, dict[Any, Any]] = defaultdict(dict)
-    executions: defaultdict[str, dict[Key, Execution]] = defaultdict(dict)
+    executions: defaultdict[str, dict[ExecutionKey, Execution]] = defaultdict(dict)
     older: set[tuple[str, tuple[State, ...]]] = set()
     for line in lines:
         match line:
-            case Header():
+            case BackupHeader():
                 version = line.version
-            case Value(key, value):
+            case BackupValue(key, value):
                 kind_name, name, rest = keys.split(keys.root + key)
                 if kind_name in _NEEDED_RECORD_KINDS:
                     stored[kind_name][keys.kinds[kind_name].id(name, rest)] = keys.kinds[kind_name].decode(value)
-            case Run(execution):  # newest first
+            case BackupExecution(execution):  # newest first
                 # Of the older executions, the newest of each category is kept. It shows how far the history goes back.
-                if execution.group < start - BEFORE:
-                    if (execution.job, kind(execution)) in older:
+                if execution.group < start - LOOKBACK_NS:
+                    if (execution.job, retention_category(execution)) in older:
                         continue
-                    older.add((execution.job, kind(execution)))
+                    older.add((execution.job, retention_category(execution)))
                 executions[execution.job][execution.key] = execution
             case _:
                 continue
     for (name, _), run in stored["runs"].items():
-        for execution in run.unpacked():
+        for execution in run.unpack():
             executions[name].setdefault(execution.key, execution)
     edits: defaultdict[str, list[Job | None]] = defaultdict(list)
     for (name, _), edit in sorted(stored["edits"].items()):
         edits[name].append(edit.job)
-    jobs: dict[str, JobRecord] = {}
+    jobs: dict[str, RecordedJob] = {}
     for name, job in stored["jobs"].items():
-        definitions, state = since_creation(edits[name]) or [job], stored["states"].get(name, JobState())
+        definitions, state = definitions_since_creation(edits[name]) or [job], stored["states"].get(name, JobState())
         decided = _decided_until(stored["cursor"].get(None, Cursor(0)), definitions, state)
-        jobs[name] = JobRecord(definitions, list(executions[name].values()), state, decided)
+        jobs[name] = RecordedJob(definitions, list(executions[name].values()), state, decided)
     pairing = stored["standby"].get(None)
-    return Recording(
+    return ClusterRecording(
         source,
         version,
         jobs,
         stored["calendars"],
         stored["groups"],
-        pauses_of(stored["activity"].values(), stored["pause"].get(None)),
+        collect_pauses(stored["activity"].values(), stored["pause"].get(None)),
         0 if pairing is None else scheduling_since(pairing.since, standby=pairing.dormant),
         zone=stored["timezone"].get(None),
     )
@@ -81,4 +82,4 @@ def _decided_until(cursor: Cursor, definitions: Sequence[Job], state: JobState) 
     # A sweep is a backlog of fires that the leader has yet to decide. An edit that it hasn't adopted holds it up, too.
     sweeps = (max(sweep.start - 1, state.decided) for sweep in cursor.sweeps)
     unadopted = (job.since - 1 for job in definitions if job.since > state.adopted)
-    return min((cursor.after(definitions[0].name), *sweeps, *unadopted))
+    return min((cursor.decided_until(definitions[0].name), *sweeps, *unadopted))

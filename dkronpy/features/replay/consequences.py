@@ -11,25 +11,25 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.planner.adoption import LATEST_EDIT
+from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
-from dkronpy.features.replay.findings import Deviation, Findings, Gap, Topic
-from dkronpy.features.replay.recording import NEVER, JobRecord, RecordedRun, Recording, when_lost
-from dkronpy.features.replay.scenes import Scene
+from dkronpy.features.replay.findings import DecisionTopic, Deviation, RecordingGap, ReplayFindings
+from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun, when_lost
+from dkronpy.features.replay.scenarios import ReplayScenario
 
 _NOT_TRIGGERED_TEXT: Final = "is not triggered"
 
 # ---- Retries. The API doesn't say which attempt a retry follows, so a run's retries are compared by attempt number.
 
 
-def check_retries(record: JobRecord, run: RecordedRun, findings: Findings) -> None:
+def check_retries(record: RecordedJob, run: RecordedRun, findings: ReplayFindings) -> None:
     attempts = {number: list(same) for number, same in groupby(run.executions, lambda execution: execution.attempt)}
     for number, executions in attempts.items():
-        failed = [each for each in map(_as_first_known, executions) if each.state.final and not each.success]
+        failed = [each for each in map(_as_first_known, executions) if each.state.is_final and not each.success]
         if not (number and failed):
             continue
-        if run.first.group < record.pruned:
-            findings.skip(Gap.PRUNED, record.name)
+        if run.first.group < record.pruned_before:
+            findings.add_unchecked(RecordingGap.PRUNED, record.name)
         else:
             _check_attempt(record, failed, attempts.get(number + 1, ()), findings)
 
@@ -41,12 +41,13 @@ def _as_first_known(execution: Execution) -> Execution:
 
 
 def _check_attempt(
-    record: JobRecord, failed: Sequence[Execution], retries: Sequence[Execution], findings: Findings
+    record: RecordedJob, failed: Sequence[Execution], retries: Sequence[Execution], findings: ReplayFindings
 ) -> None:
     recorded = [_delay(retry) for retry in retries]
     # For each failure, compute the retry delay under every job definition that the leader may have known.
     candidates = [
-        [_replay_retry_delay(job, each) for job in record.known_at(each.finished or 0, NEVER)] for each in failed
+        [_replay_retry_delay(job, each) for job in record.possible_definitions(each.finished or 0, END_OF_TIME_NS)]
+        for each in failed
     ]
     likely = [delays[0] for delays in candidates if delays[0] is not None]
     possible = {delay for delays in candidates for delay in delays}
@@ -56,19 +57,23 @@ def _check_attempt(
     max_retries = sum(set(delays) != {None} for delays in candidates)
     timed = [_delay(retry) for retry in retries if retry.not_before]
     if len(likely) == len(retries) and set(timed) <= set(likely):
-        findings.agree(Topic.RETRY, record.name)
+        findings.add_agreement(DecisionTopic.RETRY, record.name)
     elif min_retries <= len(retries) <= max_retries and set(timed) <= possible:
-        findings.skip(Gap.NODES if any(map(_may_be_final, failed)) else Gap.TIMING, record.name)
+        findings.add_unchecked(
+            RecordingGap.NODES if any(map(_may_be_final, failed)) else RecordingGap.TIMING, record.name
+        )
     else:
         number = failed[0].attempt + 1
         recorded_text = _describe_retries(number, recorded)
         replayed_text = _describe_retries(number, likely)
-        findings.differ(Deviation(failed[0].fire, record.name, Topic.RETRY, recorded_text, replayed_text))
+        findings.add_deviation(
+            Deviation(failed[0].fire, record.name, DecisionTopic.RETRY, recorded_text, replayed_text)
+        )
 
 
 def _replay_retry_delay(job: Job, failed: Execution) -> DurationNs | None:
     """Return how long the next attempt waits; None if there is none."""
-    retry = Scene(job, failed.finished or 0).retry(failed)
+    retry = ReplayScenario(job, failed.finished or 0).retry(failed)
     return None if retry is None else _delay(retry)
 
 
@@ -92,7 +97,9 @@ def _describe_retries(attempt: int, delays: Sequence[DurationNs]) -> str:
 # ---- Dependent jobs. The parent runs that did trigger the job must do so again, and the others must not.
 
 
-def check_dependent(recording: Recording, record: JobRecord, start: TimeNs, end: TimeNs, findings: Findings) -> None:
+def check_dependent(
+    recording: ClusterRecording, record: RecordedJob, start: TimeNs, end: TimeNs, findings: ReplayFindings
+) -> None:
     """Check a job's runs that parents have started in [start, end], and the parents' runs that ended then."""
     names = {name for job in record.definitions for name in job.parents}
     parents = {
@@ -110,58 +117,64 @@ def check_dependent(recording: Recording, record: JobRecord, start: TimeNs, end:
         if first.trigger is not Trigger.PARENT or not start <= first.fire <= end:
             continue
         if not keys or not all(key in parents for key in keys):
-            findings.skip(Gap.PRUNED, record.name)
+            findings.add_unchecked(RecordingGap.PRUNED, record.name)
             continue
-        jobs = record.known_at(first.fire + 1)
+        jobs = record.possible_definitions(first.fire + 1)
         starting = next((job for job in jobs if any(_replay_triggered_runs(job, [parents[key] for key in keys]))), None)
         if starting is None:
-            findings.differ(
-                Deviation(first.fire, record.name, Topic.DEPENDENT, _describe_trigger(first), _NOT_TRIGGERED_TEXT)
+            findings.add_deviation(
+                Deviation(
+                    first.fire, record.name, DecisionTopic.DEPENDENT, _describe_trigger(first), _NOT_TRIGGERED_TEXT
+                )
             )
         else:
-            findings.agree(Topic.DEPENDENT, record.name, None if starting is jobs[0] else Gap.TIMING)
+            findings.add_agreement(
+                DecisionTopic.DEPENDENT, record.name, None if starting is jobs[0] else RecordingGap.TIMING
+            )
     _check_unused(record, [run for run in unused.values() if start <= run.ended <= end], findings)
 
 
-def _check_unused(record: JobRecord, runs: Sequence[RecordedRun], findings: Findings) -> None:
+def _check_unused(record: RecordedJob, runs: Sequence[RecordedRun], findings: ReplayFindings) -> None:
     """Check that parents' runs which have not started the job don't start it now."""
-    complete_since = max((record.complete, *(run.first.last for run in record.runs if run.first.count > 1)))
-    runs_by_case: defaultdict[tuple[int, Gap | None], list[RecordedRun]] = defaultdict(list)
+    complete_since = max((record.complete_since, *(run.first.last for run in record.runs if run.first.count > 1)))
+    runs_by_case: defaultdict[tuple[int, RecordingGap | None], list[RecordedRun]] = defaultdict(list)
     for run in runs:
-        job = record.in_force(run.ended)
+        job = record.definition_at(run.ended)
         if run.first.job in job.parents and run.ended >= job.since:
-            gap = Gap.PRUNED if run.ended <= complete_since else _find_gap(record, job, run.ended)
+            gap = RecordingGap.PRUNED if run.ended <= complete_since else _find_gap(record, job, run.ended)
             runs_by_case[job.since, gap].append(run)
     for (since, gap), ended in runs_by_case.items():
-        started = list(_replay_triggered_runs(record.in_force(since + 1), ended))
+        started = list(_replay_triggered_runs(record.definition_at(since + 1), ended))
         if gap is None:
-            findings.checked[Topic.DEPENDENT] += len(ended) - len(started)
+            findings.checked[DecisionTopic.DEPENDENT] += len(ended) - len(started)
             for each in started:
-                findings.differ(
-                    Deviation(each.fire, record.name, Topic.DEPENDENT, _NOT_TRIGGERED_TEXT, _describe_trigger(each))
+                findings.add_deviation(
+                    Deviation(
+                        each.fire, record.name, DecisionTopic.DEPENDENT, _NOT_TRIGGERED_TEXT, _describe_trigger(each)
+                    )
                 )
         elif started:
-            findings.skip(gap, record.name, 0 if gap is Gap.UNDECIDED else len(started))
+            findings.add_unchecked(gap, record.name, 0 if gap is RecordingGap.UNDECIDED else len(started))
 
 
-def _find_gap(record: JobRecord, job: Job, ended: TimeNs) -> Gap | None:
+def _find_gap(record: RecordedJob, job: Job, ended: TimeNs) -> RecordingGap | None:
     """Return why the leader may not have applied this definition to a parent's run that ended at this time."""
-    if ended > record.decided - LATEST_EDIT:
-        return Gap.UNDECIDED
-    others = (other.dependency != job.dependency for other in record.known_at(ended, NEVER))
-    return Gap.TIMING if ended < record.definitions[0].since + LATEST_EDIT or any(others) else None
+    if ended > record.decided_until - MAX_EDIT_DELAY_NS:
+        return RecordingGap.UNDECIDED
+    others = (other.dependency != job.dependency for other in record.possible_definitions(ended, END_OF_TIME_NS))
+    return RecordingGap.TIMING if ended < record.definitions[0].since + MAX_EDIT_DELAY_NS or any(others) else None
 
 
-def _is_complete(run: RecordedRun, record: JobRecord) -> bool:
+def _is_complete(run: RecordedRun, record: RecordedJob) -> bool:
     """Whether a run has started and ended, and its executions were neither deleted nor replaced by late results."""
-    whole = run.first.group >= record.pruned and not any(execution.replaced for execution in run.executions)
-    return whole and run.first.attempt == 1 and run.ended != NEVER
+    whole = run.first.group >= record.pruned_before and not any(execution.replaced for execution in run.executions)
+    return whole and run.first.attempt == 1 and run.ended != END_OF_TIME_NS
 
 
 def _replay_triggered_runs(job: Job, parents: Iterable[RecordedRun]) -> Iterator[Execution]:
     """Yield the runs of a job that these runs of its parents start."""
     ordered = sorted(parents, key=lambda run: run.ended)
-    return Scene(job, 0).follow(run.executions for run in ordered)
+    return ReplayScenario(job, 0).finish_parent_runs(run.executions for run in ordered)
 
 
 def _describe_trigger(run: Execution) -> str:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from dkronpy.core.values.units import TimeNs
 
 
-class Topic(StrEnum):
+class DecisionTopic(StrEnum):
     """What a decision is about."""
 
     FIRE = "fire"
@@ -26,12 +26,12 @@ class Deviation(NamedTuple):
 
     at: TimeNs
     job: str
-    topic: Topic
+    topic: DecisionTopic
     recorded: str
     replayed: str
 
 
-class Gap(StrEnum):
+class RecordingGap(StrEnum):
     """A lack of information that keeps a decision from being checked. `GAP_MESSAGES` explains each value."""
 
     NODES = "nodes"
@@ -50,56 +50,56 @@ class Gap(StrEnum):
     UNREADABLE = "unreadable"
 
 
-GAPS: Final = {
-    Gap.NODES: "the outcome depends on which nodes were up, or on what a node answered",
-    Gap.TIMING: "the outcome depends on when the leader learned of a result, an edit or a pause",
-    Gap.CALENDAR: "the outcome fits only if a calendar was different then; a backup has more of its revisions",
-    Gap.GROUP: "the outcome fits only if a concurrency group had more places then",
-    Gap.ZONE: "the outcome fits only if the servers have another time zone than this machine: name it with --timezone",
-    Gap.CLOCK: "a clock was set back at about that time",
-    Gap.MERGED: "fires share a record, so only the first of them and their number were checked",
-    Gap.WAIT: "runs started late, and the record doesn't say whether they were queued; 0.1.0 never does",
-    Gap.PRUNED: "the outcome depends on runs that the history may no longer have",
-    Gap.FORGOTTEN: "fires before the oldest record were not compared, because the history may have dropped them",
-    Gap.UNDECIDED: "the newest fires and results are not recorded yet",
-    Gap.REQUEST: "runs were cancelled, or belong to a backfill",
-    Gap.ELSEWHERE: "the job runs elsewhere",
-    Gap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
+GAP_MESSAGES: Final = {
+    RecordingGap.NODES: "the outcome depends on which nodes were up, or on what a node answered",
+    RecordingGap.TIMING: "the outcome depends on when the leader learned of a result, an edit or a pause",
+    RecordingGap.CALENDAR: "the outcome fits only if a calendar was different then; a backup has more of its revisions",
+    RecordingGap.GROUP: "the outcome fits only if a concurrency group had more places then",
+    RecordingGap.ZONE: "the outcome fits only if the servers have another time zone than this machine: name it with --timezone",
+    RecordingGap.CLOCK: "a clock was set back at about that time",
+    RecordingGap.MERGED: "fires share a record, so only the first of them and their number were checked",
+    RecordingGap.WAIT: "runs started late, and the record doesn't say whether they were queued; 0.1.0 never does",
+    RecordingGap.PRUNED: "the outcome depends on runs that the history may no longer have",
+    RecordingGap.FORGOTTEN: "fires before the oldest record were not compared, because the history may have dropped them",
+    RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
+    RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill",
+    RecordingGap.ELSEWHERE: "the job runs elsewhere",
+    RecordingGap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
 }
-NEVER_CHECKED: Final = (
+NEVER_CHECKED_TEXT: Final = (
     "the choice of nodes, when a server led, deleted jobs, what shadows would have done, how runs are ended, what "
     "executors do, and notifications"
 )
 
 
 @dataclass
-class Findings:
+class ReplayFindings:
     """`checked` counts the replayed decisions, and `gaps` the unchecked ones by job (0 if their number is unknown)."""
 
     deviations: list[Deviation] = field(default_factory=list[Deviation])
-    checked: Counter[Topic] = field(default_factory=Counter[Topic])
-    gaps: defaultdict[Gap, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+    checked: Counter[DecisionTopic] = field(default_factory=Counter[DecisionTopic])
+    gaps: defaultdict[RecordingGap, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
 
-    def agree(self, topic: Topic, job: str, gap: Gap | None = None) -> None:
+    def add_agreement(self, topic: DecisionTopic, job: str, gap: RecordingGap | None = None) -> None:
         """Count a decision that came out as recorded. If that relied on a `gap`, count it as unchecked."""
         if gap is None:
             self.checked[topic] += 1
         else:
-            self.skip(gap, job)
+            self.add_unchecked(gap, job)
 
-    def differ(self, deviation: Deviation) -> None:
+    def add_deviation(self, deviation: Deviation) -> None:
         self.checked[deviation.topic] += 1
         self.deviations.append(deviation)
 
-    def skip(self, gap: Gap, job: str, decisions: int = 1) -> None:
+    def add_unchecked(self, gap: RecordingGap, job: str, decisions: int = 1) -> None:
         self.gaps[gap][job] += decisions
 
-    def excuse(self, gap: Gap, explains: Callable[[Deviation], bool]) -> None:
+    def discard_explained(self, gap: RecordingGap, explains: Callable[[Deviation], bool]) -> None:
         """Count the deviations that a gap explains as unchecked decisions instead."""
         deviations, self.deviations = self.deviations, list[Deviation]()
         for deviation in deviations:
             if explains(deviation):
                 self.checked[deviation.topic] -= 1
-                self.skip(gap, deviation.job)
+                self.add_unchecked(gap, deviation.job)
             else:
                 self.deviations.append(deviation)

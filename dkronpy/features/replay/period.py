@@ -8,32 +8,34 @@ from collections.abc import Collection, Iterator
 
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.runs.execution import Trigger
-from dkronpy.core.planner.timing.clock_correction import TOLERANCE
-from dkronpy.core.schedule.zones import shared_zone
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
+from dkronpy.core.schedule.zones import override_default_zone
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.replay.clocks import excuse_clocks, excuse_zones
+from dkronpy.features.replay.clocks import discard_clock_deviations, discard_zone_deviations
 from dkronpy.features.replay.consequences import check_dependent, check_retries
-from dkronpy.features.replay.findings import Deviation, Findings, Gap, Topic
-from dkronpy.features.replay.outcomes import NO_FIRE, OutcomeCheck
-from dkronpy.features.replay.recording import NEVER, JobRecord, Recording
-from dkronpy.features.replay.scenes import fires_of
+from dkronpy.features.replay.findings import DecisionTopic, Deviation, RecordingGap, ReplayFindings
+from dkronpy.features.replay.outcomes import OUTCOME_NO_FIRE, OutcomeCheck
+from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob
+from dkronpy.features.replay.scenarios import replay_fires
 
 
-def replay(recording: Recording, names: Collection[str], start: TimeNs, end: TimeNs, timezone: str) -> Findings:
+def replay(
+    recording: ClusterRecording, names: Collection[str], start: TimeNs, end: TimeNs, timezone: str
+) -> ReplayFindings:
     """Replay the decisions about the named jobs in [start, end]. A `timezone` overrides the recorded one."""
-    zone = ClusterZone.named(timezone) or recording.zone
-    with shared_zone(zone):
+    zone = ClusterZone.from_name(timezone) or recording.zone
+    with override_default_zone(zone):
         findings = _check(recording, names, start, end)
         if zone is None:
-            excuse_zones(recording, findings)
+            discard_zone_deviations(recording, findings)
     findings.deviations.sort()
     return findings
 
 
-def _check(recording: Recording, names: Collection[str], start: TimeNs, end: TimeNs) -> Findings:
-    findings = Findings()
+def _check(recording: ClusterRecording, names: Collection[str], start: TimeNs, end: TimeNs) -> ReplayFindings:
+    findings = ReplayFindings()
     for name in recording.unreadable:
-        findings.skip(Gap.UNREADABLE, name, 0)
+        findings.add_unchecked(RecordingGap.UNREADABLE, name, 0)
     records = [recording.jobs[name] for name in names]
     runs = [
         run
@@ -47,11 +49,13 @@ def _check(recording: Recording, names: Collection[str], start: TimeNs, end: Tim
     for record in records:
         _check_fires(record, recording.scheduling, start, end, findings)
         check_dependent(recording, record, start, end, findings)
-    excuse_clocks(recording, findings)
+    discard_clock_deviations(recording, findings)
     return findings
 
 
-def _check_fires(record: JobRecord, scheduling_since: TimeNs, start: TimeNs, end: TimeNs, findings: Findings) -> None:
+def _check_fires(
+    record: RecordedJob, scheduling_since: TimeNs, start: TimeNs, end: TimeNs, findings: ReplayFindings
+) -> None:
     """Look for fires (scheduled times) that this release computes, but that the recording lacks."""
     name = record.name
     single = {run.first.fire for run in record.runs if run.first.trigger is Trigger.SCHEDULE and run.first.count == 1}
@@ -59,33 +63,33 @@ def _check_fires(record: JobRecord, scheduling_since: TimeNs, start: TimeNs, end
     merged = [run.first for run in record.runs if run.first.count > 1]
     # An ephemeral job has no fires after its first success.
     successes = (run.ended for run in record.runs if any(each.success for each in run.executions))
-    first_success = min(successes, default=NEVER)
+    first_success = min(successes, default=END_OF_TIME_NS)
     covered = Counter[int]()
 
     def unrecorded(low: TimeNs, high: TimeNs) -> Iterator[TimeNs]:
-        for fire in fires_of(record.definitions, low, high) if low <= high else ():
+        for fire in replay_fires(record.definitions, low, high) if low <= high else ():
             if fire in single:
                 continue
-            job, index = record.in_force(fire), bisect_right(merged, fire, key=lambda each: each.group) - 1
+            job, index = record.definition_at(fire), bisect_right(merged, fire, key=lambda each: each.group) - 1
             if index >= 0 and fire <= merged[index].last:
                 covered[index] += 1
-            elif job.external:
-                findings.skip(Gap.ELSEWHERE, name, 0)
-            elif not (job.ephemeral and fire >= first_success - TOLERANCE):
+            elif job.is_external:
+                findings.add_unchecked(RecordingGap.ELSEWHERE, name, 0)
+            elif not (job.ephemeral and fire >= first_success - MAX_CLOCK_SKEW_NS):
                 yield fire
 
-    low, high = max(start, record.complete, scheduling_since), min(end, record.decided)
+    low, high = max(start, record.complete_since, scheduling_since), min(end, record.decided_until)
     if any(unrecorded(start, min(low - 1, high))):
-        findings.skip(Gap.FORGOTTEN, name, 0)
+        findings.add_unchecked(RecordingGap.FORGOTTEN, name, 0)
     if any(unrecorded(max(start, high + 1), end)):
-        findings.skip(Gap.UNDECIDED, name, 0)
+        findings.add_unchecked(RecordingGap.UNDECIDED, name, 0)
     for fire in unrecorded(low, high):
-        findings.differ(Deviation(fire, name, Topic.FIRE, NO_FIRE, "fires"))
+        findings.add_deviation(Deviation(fire, name, DecisionTopic.FIRE, OUTCOME_NO_FIRE, "fires"))
     for index, each in enumerate(merged):
         if each.last < start or each.group > end:
             continue
-        findings.skip(Gap.MERGED, name, each.count - 1)
+        findings.add_unchecked(RecordingGap.MERGED, name, each.count - 1)
         # A merged record may also stand for triggers, and span runs that were pruned.
-        if each.group >= record.pruned and covered[index] > each.count:
+        if each.group >= record.pruned_before and covered[index] > each.count:
             words = (f"{count} fires" for count in (each.count, covered[index]))
-            findings.differ(Deviation(each.fire, name, Topic.FIRE, *words))
+            findings.add_deviation(Deviation(each.fire, name, DecisionTopic.FIRE, *words))

@@ -16,24 +16,25 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, AuditEntry
+from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.planner.adoption import LATEST_EDIT
-from dkronpy.core.planner.board import OLD_BACKLOG
+from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
+from dkronpy.core.planner.scheduler_state import SWEEP_THRESHOLD_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import ON_TIME
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.features.migration.model.switching import LATE
-from dkronpy.storage.history.rules import FAILED, HIGHEST, IDLE, ended
+from dkronpy.features.migration.model.cutover_rules import MIN_CATCHUP_WINDOW_NS
+from dkronpy.storage.history.rules import FAILED_STATES, MAX_INT64, NOT_RUN_STATES, end_time
 
-NEVER: Final = HIGHEST
-BEFORE: Final = DAY
+END_OF_TIME_NS: Final = MAX_INT64
+LOOKBACK_NS: Final = DAY
 """Executions from this long before the period are read, too, because they may still be queued or in flight."""
-KINDS: Final = ((State.SUCCESS,), FAILED, IDLE)
+RETENTION_CATEGORIES: Final = ((State.SUCCESS,), FAILED_STATES, NOT_RUN_STATES)
 _BACKLOG_SEARCH_RUNS: Final = 30
 """How many runs are searched for a fire that was decided late. The last such fire need not be the newest run."""
 _NODE_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS})
@@ -57,13 +58,15 @@ class RecordedRun:
         self.executions = sorted(executions, key=lambda execution: execution.attempt)
         self.first = first = self.executions[0]
         self.decided = first.decided
-        self.ended = max(min(ended(each) or NEVER, when_lost(each) or NEVER) for each in self.executions)
+        self.ended = max(
+            min(end_time(each) or END_OF_TIME_NS, when_lost(each) or END_OF_TIME_NS) for each in self.executions
+        )
         self.left_queue = (first.not_before or first.decided) if first.attempt else self.ended
         self.surely_started = self.left_queue
         """Later than `left_queue` if the run started late without a recorded wait. Release 0.1.0 records none."""
         if first.attempt and not first.not_before:
-            started = min(each.started or each.finished or NEVER for each in self.executions)
-            if first.waited_for or started - first.decided > ON_TIME:
+            started = min(each.started or each.finished or END_OF_TIME_NS for each in self.executions)
+            if first.waited_for or started - first.decided > ON_TIME_TOLERANCE_NS:
                 self.surely_started = started
 
     @property
@@ -84,14 +87,14 @@ class RecordedRun:
 
 
 @dataclass(frozen=True)
-class JobRecord:
+class RecordedJob:
     """A job's definitions, oldest first, and its executions: all from the period on, and the newest earlier one of each
     retention category. `counters` are at least as new as the executions."""
 
     definitions: Sequence[Job]
     executions: Sequence[Execution]
     counters: JobState
-    decided: TimeNs
+    decided_until: TimeNs
 
     @property
     def name(self) -> str:
@@ -106,37 +109,39 @@ class JobRecord:
                 by_group[execution.group].append(execution)
         return [RecordedRun(by_group[group]) for group in sorted(by_group)]
 
-    def in_force(self, at: TimeNs) -> Job:
+    def definition_at(self, at: TimeNs) -> Job:
         """Return the definition that applied to a fire at this time."""
         return self.definitions[self._definition_index(at)]
 
-    def known_at(self, at: TimeNs, until: TimeNs = 0) -> list[Job]:
+    def possible_definitions(self, at: TimeNs, until: TimeNs = 0) -> list[Job]:
         """Return the definitions that a leader may have used at this time, or later up to `until`. The valid definition
         comes first. Older ones follow, because the leader may have seen an edit late."""
-        index, oldest = self._definition_index(at), self._definition_index(at - LATEST_EDIT)
+        index, oldest = self._definition_index(at), self._definition_index(at - MAX_EDIT_DELAY_NS)
         # A cutover from another scheduler writes backdated revisions, which have a long catch-up window.
-        while 0 < oldest < len(self.definitions) - 1 and self.definitions[oldest].catchup.window >= LATE:
+        while (
+            0 < oldest < len(self.definitions) - 1 and self.definitions[oldest].catchup.window >= MIN_CATCHUP_WINDOW_NS
+        ):
             oldest -= 1
         earlier = self.definitions[oldest:index]
         later = self.definitions[index + 1 : self._definition_index(until) + 1]
         return [self.definitions[index], *earlier[::-1], *later]
 
-    def catches_up(self, at: TimeNs) -> bool:
+    def is_catching_up(self, at: TimeNs) -> bool:
         """Whether the leader still had old fires of the job to decide at this time. Queued runs wait for that."""
-        index = bisect_left(self.runs, at - OLD_BACKLOG, key=lambda run: run.first.group)
+        index = bisect_left(self.runs, at - SWEEP_THRESHOLD_NS, key=lambda run: run.first.group)
         return any(run.decided >= at for run in self.runs[max(index - _BACKLOG_SEARCH_RUNS, 0) : index])
 
     def _definition_index(self, at: TimeNs) -> int:
         return max(bisect_left(self.definitions, at, key=lambda job: job.since) - 1, 0)
 
     @cached_property
-    def pruned(self) -> TimeNs:
+    def pruned_before(self) -> TimeNs:
         """The time before which the history may lack executions that ran. It deletes the oldest first, but
         successes and failures each by their own limits. The counters show whether any are gone."""
         counters, horizon = self.counters, 0
         for states, count, last in (
             ((State.SUCCESS,), counters.success_count, counters.last_success),
-            (FAILED, counters.error_count, counters.last_error),
+            (FAILED_STATES, counters.error_count, counters.last_error),
         ):
             kept = self._end_times(states)
             if len(kept) < count:
@@ -144,24 +149,24 @@ class JobRecord:
         return horizon
 
     @cached_property
-    def complete(self) -> TimeNs:
+    def complete_since(self) -> TimeNs:
         """The time from which every decided fire still has its record. Skipped fires expire, and users clear histories,
         without a trace in the counters. Old failures prove nothing, because they may be kept longer."""
-        others = self._end_times([state for state in State if state not in FAILED])
-        return max(self.pruned, min(others, default=NEVER))
+        others = self._end_times([state for state in State if state not in FAILED_STATES])
+        return max(self.pruned_before, min(others, default=END_OF_TIME_NS))
 
     def _end_times(self, states: Sequence[State]) -> list[TimeNs]:
         """Return when the executions ended that were counted in one of these states."""
         executions = (each for run in self.runs for each in run.executions if not each.replaced)
-        return [end for each in executions if each.state in states and (end := ended(each))]
+        return [end for each in executions if each.state in states and (end := end_time(each))]
 
 
-def kind(execution: Execution) -> tuple[State, ...]:
+def retention_category(execution: Execution) -> tuple[State, ...]:
     """Return the states whose executions the history deletes in the same order as this one."""
-    return next((states for states in KINDS if execution.state in states), ())
+    return next((states for states in RETENTION_CATEGORIES if execution.state in states), ())
 
 
-def since_creation(edits: Sequence[Job | None]) -> list[Job]:
+def definitions_since_creation(edits: Sequence[Job | None]) -> list[Job]:
     """Return the definitions after the last deletion (None), oldest first."""
     definitions: list[Job] = []
     for job in edits:
@@ -176,7 +181,7 @@ def since_creation(edits: Sequence[Job | None]) -> list[Job]:
 
 
 @dataclass(frozen=True)
-class Recording:
+class ClusterRecording:
     """What is known about a cluster. `source` names it in messages.
 
     Nothing is known about a calendar before its first revision, nor about a group before its `since`. `pauses` are
@@ -184,12 +189,12 @@ class Recording:
 
     source: str
     version: str
-    jobs: Mapping[str, JobRecord]
+    jobs: Mapping[str, RecordedJob]
     calendars: Mapping[str, CalendarRecord] = field(default_factory=dict[str, CalendarRecord])
     groups: Mapping[str, ConcurrencyGroup] = field(default_factory=dict[str, ConcurrencyGroup])
     pauses: Sequence[Pause] = ()
     scheduling: TimeNs = 0
-    observed: TimeNs = NEVER
+    observed_until: TimeNs = END_OF_TIME_NS
     """Until when the records of all jobs are complete. The cluster went on while they were read."""
     unreadable: Sequence[str] = ()
     """The jobs whose definitions could not be read."""
@@ -205,12 +210,12 @@ class Recording:
             }
         )
 
-    def doubtful(self, calendar: str, at: TimeNs) -> bool:
+    def is_calendar_uncertain(self, calendar: str, at: TimeNs) -> bool:
         """Whether the leader may have known another revision of a calendar at this time."""
         record = self.calendars.get(calendar)
         if record is None or at <= record.revisions[0].since:
             return True
-        return any(abs(at - revision.since) <= LATEST_EDIT for revision in record.revisions)
+        return any(abs(at - revision.since) <= MAX_EDIT_DELAY_NS for revision in record.revisions)
 
     def pause_at(self, at: TimeNs) -> Pause | None:
         """Return the pause that the store had at this time."""
@@ -219,14 +224,14 @@ class Recording:
         return msgspec.structs.replace(pause, until=0) if pause is not None and pause.until > at else pause
 
 
-def pauses_of(events: Iterable[AuditEntry], newest: Pause | None) -> list[Pause]:
+def collect_pauses(events: Iterable[AuditEvent], newest: Pause | None) -> list[Pause]:
     """Return the pauses whose start and end the audit log has, followed by the one in the store."""
     pauses: list[Pause] = []
     since = 0
     for event in sorted(events, key=lambda event: event.at):
-        if event.action == Action.PAUSED:
+        if event.action == AuditAction.PAUSED:
             since = event.at
-        elif event.action == Action.RESUMED and since:
+        elif event.action == AuditAction.RESUMED and since:
             pauses.append(Pause(since, event.at))
             since = 0
     return pauses if newest is None else [*(pause for pause in pauses if pause.until < newest.since), newest]
@@ -234,4 +239,4 @@ def pauses_of(events: Iterable[AuditEntry], newest: Pause | None) -> list[Pause]
 
 def scheduling_since(since: TimeNs, *, standby: bool) -> TimeNs:
     """Return from when a cluster has decided all fires, given that it became the primary or the standby at `since`."""
-    return NEVER if standby else since
+    return END_OF_TIME_NS if standby else since

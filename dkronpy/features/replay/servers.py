@@ -8,25 +8,26 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from dkronpy.client import Client, NotFound, Refused
-from dkronpy.core.model.auth.activity import AuditEntry, ObjectKind
+from dkronpy.core.model.auth.audit import AuditEvent, ObjectKind
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
-from dkronpy.core.model.runs.execution import Execution, Origin, ParentRun, State, Trigger
-from dkronpy.core.planner.adoption import LATEST_EDIT
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.model.runs.execution import Execution, ParentRun, State, Trigger, TriggerOrigin
+from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.recording import (
-    BEFORE,
-    KINDS,
-    NEVER,
-    JobRecord,
-    Recording,
-    pauses_of,
+    END_OF_TIME_NS,
+    LOOKBACK_NS,
+    RETENTION_CATEGORIES,
+    ClusterRecording,
+    RecordedJob,
+    collect_pauses,
+    definitions_since_creation,
     scheduling_since,
-    since_creation,
 )
 
 _EXECUTIONS_PER_PAGE: Final = 1000
@@ -37,7 +38,9 @@ _T = TypeVar("_T")
 _Json = Mapping[str, Any]
 
 
-def from_api(client: Client, names: Collection[str], start: TimeNs, progress: Callable[[int, int], None]) -> Recording:
+def read_recording_from_api(
+    client: Client, names: Collection[str], start: TimeNs, progress: Callable[[int, int], None]
+) -> ClusterRecording:
     """Read the named jobs (all if there are no names) from `start` on, with their parents and the jobs that share their
     concurrency groups. Calls `progress(jobs read, jobs to read)`. Raises ClientError."""
     # The cluster keeps running, so the order matters. The leader's progress is read first, so that every decided fire
@@ -51,20 +54,20 @@ def from_api(client: Client, names: Collection[str], start: TimeNs, progress: Ca
     unreadable: list[str] = []
     for number, name in enumerate(selected, 1):
         try:
-            read[name] = _read_executions(client, name, start - BEFORE), _parse_definitions(client.changes(name))
+            read[name] = _read_executions(client, name, start - LOOKBACK_NS), _parse_definitions(client.changes(name))
         except NotFound:
             continue  # it was deleted meanwhile
         except SpecError:
             unreadable.append(name)
         progress(number, len(selected))
-    jobs: dict[str, JobRecord] = {}
+    jobs: dict[str, RecordedJob] = {}
     for job in client.jobs():
         executions, definitions = read.get(job["name"], ((), ()))
         if definitions:
             until = _decided_until(decided, definitions, executions)
-            jobs[job["name"]] = JobRecord(definitions, executions, _parse_counters(job), until)
+            jobs[job["name"]] = RecordedJob(definitions, executions, _parse_counters(job), until)
     pause, standby = client.paused(), _if_available(client.standby)
-    return Recording(
+    return ClusterRecording(
         client.url,
         client.index()["agent"]["version"],
         jobs,
@@ -74,7 +77,7 @@ def from_api(client: Client, names: Collection[str], start: TimeNs, progress: Ca
             for group in client.groups()
             if group["defined"]
         },
-        pauses_of(
+        collect_pauses(
             _read_audit_events(client, ObjectKind.SCHEDULING),
             Pause(_parse_time(pause.get("since"))) if pause["paused"] else None,
         ),
@@ -123,7 +126,7 @@ def _if_available(request: Callable[[], _T]) -> _T | None:
 
 def _parse_definitions(changes: Sequence[_Json]) -> list[Job]:
     """Return the definitions that a job's changes (newest first) have made. Raises SpecError."""
-    definitions = since_creation([_parse_definition(change) for change in reversed(changes)])
+    definitions = definitions_since_creation([_parse_definition(change) for change in reversed(changes)])
     return [replace(job, created=definitions[0].since) for job in definitions]
 
 
@@ -131,18 +134,18 @@ def _parse_definition(change: _Json) -> Job | None:
     if change["job"] is None:
         return None
     fields = {name: value for name, value in change["job"].items() if name not in _IGNORED_JOB_FIELDS}
-    return replace(validated(Job, fields), since=_parse_time(change["at"]))
+    return replace(parse_document(Job, fields), since=_parse_time(change["at"]))
 
 
 def _decided_until(cursor: TimeNs, definitions: Sequence[Job], executions: Sequence[Execution]) -> TimeNs:
     """Return the time up to which a job's fires are decided, given that the leader has reached `cursor`. They may lag
     behind after an edit, or during a cutover from another scheduler, which looks like an edit that changes nothing."""
-    edits = [job.since for job in definitions if job.since > cursor - LATEST_EDIT]
+    edits = [job.since for job in definitions if job.since > cursor - MAX_EDIT_DELAY_NS]
     *earlier, newest = definitions
     if earlier and replace(earlier[-1], since=newest.since) == newest:
         edits.append(newest.since)
     fires = (each.fire for each in executions if each.trigger is Trigger.SCHEDULE and each.epoch)
-    return min(cursor, max(min(edits, default=NEVER) - 1, max(fires, default=0)))
+    return min(cursor, max(min(edits, default=END_OF_TIME_NS) - 1, max(fires, default=0)))
 
 
 def _parse_counters(job: _Json) -> JobState:
@@ -156,10 +159,10 @@ def _parse_counters(job: _Json) -> JobState:
 
 def _read_executions(client: Client, job: str, since: TimeNs) -> list[Execution]:
     """Return a job's executions from a time on, and the newest earlier one of each retention category."""
-    query = {**_NO_OUTPUT_QUERY, "since": rfc3339(max(since, 1))}
+    query = {**_NO_OUTPUT_QUERY, "since": format_rfc3339(max(since, 1))}
     documents = list(client.executions(job, query, page=_EXECUTIONS_PER_PAGE))
-    for states in KINDS if since > 0 else ():
-        query = {**_NO_OUTPUT_QUERY, "until": rfc3339(since - 1), "status": ",".join(states)}
+    for states in RETENTION_CATEGORIES if since > 0 else ():
+        query = {**_NO_OUTPUT_QUERY, "until": format_rfc3339(since - 1), "status": ",".join(states)}
         documents += client.executions(job, query, limit=1)
     return list({execution.key: execution for execution in map(_parse_execution, documents)}.values())
 
@@ -183,7 +186,7 @@ def _parse_execution(document: _Json) -> Execution:
         exit_code=document["exit_code"],
         error=document["error"],
         epoch=document["epoch"],
-        origin=Origin(document["triggered_by"], _parse_time(document["triggered_at"]), parents=parents),
+        origin=TriggerOrigin(document["triggered_by"], _parse_time(document["triggered_at"]), parents=parents),
         last=_parse_time(document["last_fire_time"]),
         count=document["count"],
         concurrency_group=document["concurrency_group"],
@@ -202,18 +205,18 @@ def _read_calendars(client: Client) -> dict[str, CalendarRecord]:
     records: dict[str, CalendarRecord] = {}
     for document in calendars:
         try:
-            calendar = replace(validated(Calendar, document), holiday_days=tuple(document["holiday_days"]))
+            calendar = replace(parse_document(Calendar, document), holiday_days=tuple(document["holiday_days"]))
         except SpecError:
             continue  # the fires that it has excluded are then reported as not checked
-        revision = CalendarRevision(changed.get(document["name"], NEVER), "", calendar)
+        revision = CalendarRevision(changed.get(document["name"], END_OF_TIME_NS), "", calendar)
         records[document["name"]] = CalendarRecord((revision,))
     return records
 
 
-def _read_audit_events(client: Client, kind: ObjectKind) -> Iterable[AuditEntry]:
+def _read_audit_events(client: Client, kind: ObjectKind) -> Iterable[AuditEvent]:
     documents = _if_available(lambda: list(client.activity({"kind": kind}))) or []
     return [
-        AuditEntry(_parse_time(event["at"]), event["by"], event["action"], kind, event["name"])
+        AuditEvent(_parse_time(event["at"]), event["by"], event["action"], kind, event["name"])
         for event in documents
         if event["allowed"]
     ]

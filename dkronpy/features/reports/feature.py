@@ -6,18 +6,18 @@ from collections.abc import Sequence
 
 from dkronpy.core.options.processors import is_known
 from dkronpy.features.alerts.feature import AlertsFeature
-from dkronpy.features.feature import Feature, Host
-from dkronpy.features.reports.receivers import told_at_end
-from dkronpy.features.reports.reporter import Reporter
+from dkronpy.features.feature import Feature, FeatureHost
+from dkronpy.features.reports.receivers import end_report_receivers
+from dkronpy.features.reports.reporter import ReportTask
 
 
 class ReportsFeature(Feature):
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        host.feature(AlertsFeature).report_receivers = told_at_end
-        self.term_tasks = [Reporter.of]
+        host.get_feature(AlertsFeature).report_receivers = end_report_receivers
+        self.term_tasks = [ReportTask.for_term]
 
-    def missing(self) -> Sequence[str]:
+    def missing_requirements(self) -> Sequence[str]:
         return [
             f"jobs have the processor {name}, which this server lacks: install its package on every server"
             for name in sorted(self._host.mirror.processors)

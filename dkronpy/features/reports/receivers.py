@@ -13,30 +13,35 @@ from typing import Final, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.config.go_template import parse
+from dkronpy.cluster.config.go_template import parse_go_template
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.features.alerts.messages.http import NotSent, Undeliverable
-from dkronpy.features.alerts.messages.http import send as request
-from dkronpy.features.alerts.messages.mail import Mailer, addresses, envelope, sender_of, server_of
-from dkronpy.features.alerts.messages.markup import for_slack, without_mentions
-from dkronpy.features.reports.report import Report
-from dkronpy.util.plain_text import plain
+from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, send_request
+from dkronpy.features.alerts.messages.mail import (
+    Mailer,
+    build_empty_mail,
+    choose_mail_server,
+    choose_sender,
+    parse_addresses,
+)
+from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
+from dkronpy.features.reports.report import DkronReport
+from dkronpy.util.plain_text import sanitize_text
 
 log = logging.getLogger(__name__)
 
 # ---- Delivers reports to one receiver without letting it hold up anything else.
 
-PLACES: Final = 10
-MAX_WAITING: Final = 10_000
+MAX_CONCURRENT_DELIVERIES: Final = 10
+MAX_WAITING_REPORTS: Final = 10_000
 """This limit applies to each receiver, and a report takes about 5 kB. Further reports are given up at once."""
-TIMEOUT: Final = 30.0
-WAITS: Final = (1.0, 5.0, 30.0)
-LOG_EVERY: Final = 60.0
+ATTEMPT_TIMEOUT_SECONDS: Final = 30.0
+RETRY_DELAYS_SECONDS: Final = (1.0, 5.0, 30.0)
+ERROR_LOG_INTERVAL_SECONDS: Final = 60.0
 
-Content = TypeVar("Content")
-Answer = TypeVar("Answer")
+ContentT = TypeVar("ContentT")
+ResultT = TypeVar("ResultT")
 
 
 class ReportSender:
@@ -45,7 +50,7 @@ class ReportSender:
     def __init__(self, receiver: str, count: Callable[[str], None]) -> None:
         self._receiver = receiver
         self._count = count
-        self._slots = asyncio.Semaphore(PLACES)
+        self._slots = asyncio.Semaphore(MAX_CONCURRENT_DELIVERIES)
         self._waiting = 0
         self._unlogged = 0
         self._last_logged_at = float("-inf")
@@ -53,18 +58,18 @@ class ReportSender:
     async def deliver(
         self,
         execution: Execution,
-        load: Callable[[], Awaitable[Content]],
-        send: Callable[[Content], Awaitable[Answer]],
-        timeout: float | None = TIMEOUT,
-    ) -> Answer | None:
+        load: Callable[[], Awaitable[ContentT]],
+        send: Callable[[ContentT], Awaitable[ResultT]],
+        timeout: float | None = ATTEMPT_TIMEOUT_SECONDS,
+    ) -> ResultT | None:
         """Load a report and send it, with a few retries if `send` raises DeliveryError or takes too long. Return the
         result of `send`, or None if the report was given up."""
-        if self._waiting >= MAX_WAITING:
-            self._give_up(execution, f"{MAX_WAITING} others are waiting")
+        if self._waiting >= MAX_WAITING_REPORTS:
+            self._give_up(execution, f"{MAX_WAITING_REPORTS} others are waiting")
             return None
         self._waiting += 1
         try:
-            for wait in (0.0, *WAITS):
+            for wait in (0.0, *RETRY_DELAYS_SECONDS):
                 await asyncio.sleep(wait)
                 async with self._slots:
                     try:
@@ -72,10 +77,10 @@ class ReportSender:
                         content = await load()
                         async with asyncio.timeout(timeout):
                             result = await send(content)
-                    except Undeliverable as error:
+                    except PermanentDeliveryError as error:
                         reason = str(error)
                         break
-                    except NotSent as error:
+                    except DeliveryError as error:
                         reason = str(error)
                     except TimeoutError:
                         reason = f"it took more than {timeout:.0f} seconds"
@@ -94,7 +99,7 @@ class ReportSender:
         """Count a report that was given up, and log it unless another report was logged recently."""
         self._count("given_up")
         now = asyncio.get_running_loop().time()
-        if now < self._last_logged_at + LOG_EVERY:
+        if now < self._last_logged_at + ERROR_LOG_INTERVAL_SECONDS:
             self._unlogged += 1
             return
         others = f" (and {self._unlogged} others before)" if self._unlogged else ""
@@ -111,19 +116,19 @@ class ReportSender:
 # ---- Writes the mail about an execution, with Dkron's subject and text.
 
 
-def mail_id(report: Report) -> str:
+def mail_id(report: DkronReport) -> str:
     """Return an id that is the same whenever this report is sent."""
     execution = report.execution
     return f"{execution.job}/{execution.id}/{execution.state}"
 
 
-def compose(report: Report, settings: Settings, sender: str, receivers: Sequence[str]) -> EmailMessage:
+def compose(report: DkronReport, settings: Settings, sender: str, receivers: Sequence[str]) -> EmailMessage:
     """Return the mail. Raises DeliveryError if an address is invalid."""
     execution = report.execution
     result = "Success" if execution.success else "Failed"
     subject = f"{settings.mail_subject_prefix}{result} {execution.job} execution report"
-    mail = envelope(mail_id(report), subject, sender, receivers, execution.finished or 0)
-    text = parse(settings.mail_payload or "{{.Output}}").render(report.value, plain)
+    mail = build_empty_mail(mail_id(report), subject, sender, receivers, execution.finished or 0)
+    text = parse_go_template(settings.mail_payload or "{{.Output}}").render(report.value, sanitize_text)
     mail.set_content(text, cte="quoted-printable")
     return mail
 
@@ -136,7 +141,7 @@ _SLACK_HOST: Final = "hooks.slack.com"
 _JSON_START_PATTERN: Final = r"\s*(\{(?!\{)|\[)"
 
 
-def render(template: str, headers: Mapping[str, str], url: str, report: Report) -> tuple[bytes, Mapping[str, str]]:
+def render(template: str, headers: Mapping[str, str], url: str, report: DkronReport) -> tuple[bytes, Mapping[str, str]]:
     """Return the body and headers. A missing Content-Type is added for JSON and for Slack's forms (`payload={…}`)."""
     content_type = next((value for name, value in headers.items() if name.lower() == "content-type"), "").lower()
     is_form = _FORM_TYPE in content_type or (not content_type and template.startswith("payload="))
@@ -149,56 +154,56 @@ def render(template: str, headers: Mapping[str, str], url: str, report: Report) 
 
     def escape(value: str) -> str:
         if urlsplit(url).hostname == _SLACK_HOST:
-            value = for_slack(value)
+            value = escape_for_slack(value)
         value = without_mentions(value)
         if has_json:
             value = json.dumps(value, ensure_ascii=False)[1:-1]  # the template has the quotes
         return quote(value, safe=" ") if is_form else value
 
-    return parse(template).render(report.value, escape).encode(), headers
+    return parse_go_template(template).render(report.value, escape).encode(), headers
 
 
 # ---- Sends reports to the receivers in the server's settings: the job's owner by mail, a web hook, and Cronitor.
 
-MAIL: Final = "mail"
-WEB_HOOK: Final = "webhook"
-CRONITOR: Final = "cronitor"
+MAIL_RECEIVER: Final = "mail"
+WEBHOOK_RECEIVER: Final = "webhook"
+CRONITOR_RECEIVER: Final = "cronitor"
 _MAX_CRONITOR_MESSAGE_CHARS: Final = 300
 
 
-def told_at_start(settings: Settings) -> Iterator[str]:
+def start_report_receivers(settings: Settings) -> Iterator[str]:
     """Yield the receivers of a report on an execution that has started."""
     if settings.pre_webhook_endpoint and settings.pre_webhook_payload:
-        yield WEB_HOOK
+        yield WEBHOOK_RECEIVER
     if settings.cronitor_endpoint:
-        yield CRONITOR
+        yield CRONITOR_RECEIVER
 
 
-def told_at_end(settings: Settings, job: Job) -> Iterator[str]:
+def end_report_receivers(settings: Settings, job: Job) -> Iterator[str]:
     """Yield the receivers of a report on an execution that has ended. A job with its own `notify.to` gets no report
-    mail, and the test job of a failover drill (`PROBE`) gets no report at all."""
-    if job.name == PROBE:
+    mail, and the test job of a failover drill (`DRILL_JOB_NAME`) gets no report at all."""
+    if job.name == DRILL_JOB_NAME:
         return
     if settings.mail_host and job.owner_email and job.notify.to is None:
-        yield MAIL
+        yield MAIL_RECEIVER
     if settings.webhook_endpoint and settings.webhook_payload:
-        yield WEB_HOOK
+        yield WEBHOOK_RECEIVER
     if settings.cronitor_endpoint:
-        yield CRONITOR
+        yield CRONITOR_RECEIVER
 
 
-async def send_report(receiver: str, report: Report, job: Job, settings: Settings, mailer: Mailer) -> None:
+async def send_report(receiver: str, report: DkronReport, job: Job, settings: Settings, mailer: Mailer) -> None:
     """Send a report to one receiver, unless the settings no longer name the receiver. Raises DeliveryError."""
-    ended = report.execution.state.final
-    if receiver not in (told_at_end(settings, job) if ended else told_at_start(settings)):
+    ended = report.execution.state.is_final
+    if receiver not in (end_report_receivers(settings, job) if ended else start_report_receivers(settings)):
         return
-    if receiver == MAIL:
-        receivers = addresses(job.owner_email)
-        mail = compose(report, settings, sender_of(None, settings), receivers)
-        await mailer.send(mail_id(report), mail, server_of(None, settings), receivers, settings)
-    elif receiver == CRONITOR:
+    if receiver == MAIL_RECEIVER:
+        receivers = parse_addresses(job.owner_email)
+        mail = compose(report, settings, choose_sender(None, settings), receivers)
+        await mailer.send(mail_id(report), mail, choose_mail_server(None, settings), receivers, settings)
+    elif receiver == CRONITOR_RECEIVER:
         url = _cronitor_url(settings.cronitor_endpoint, report)
-        await request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
+        await send_request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
     elif ended:
         hook = settings.webhook_endpoint, settings.webhook_payload, settings.webhook_headers
         await _call_webhook("webhook-endpoint", *hook, report)
@@ -207,15 +212,17 @@ async def send_report(receiver: str, report: Report, job: Job, settings: Setting
         await _call_webhook("pre-webhook-endpoint", *hook, report)
 
 
-async def _call_webhook(setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: Report) -> None:
+async def _call_webhook(
+    setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: DkronReport
+) -> None:
     body, headers = render(payload, dict(given), url, report)
-    await request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
+    await send_request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
 
 
-def _cronitor_url(endpoint: str, report: Report) -> str:
+def _cronitor_url(endpoint: str, report: DkronReport) -> str:
     """Return the address that tells Cronitor about the execution. All attempts on a node are one series."""
     execution = report.execution
-    if not execution.state.final:
+    if not execution.state.is_final:
         state, message = "run", "started"
     elif execution.success:
         state, message = "complete", "succeeded"

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.cluster.config.go_template import GoTime
+from dkronpy.cluster.config.go_template import TemplateTime
 from dkronpy.core.model.runs.execution import Execution
 
-MAX_LISTED: Final = 100
+MAX_LISTED_EXECUTIONS: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class DkronReport:
     execution: Execution
     output: str = ""
     group: Sequence[Execution] = ()
@@ -21,7 +21,7 @@ class Report:
     node: str = ""
     """The server that sends the report."""
 
-    def value(self, field: str) -> str | GoTime:
+    def value(self, field: str) -> str | TemplateTime:
         """Return the value of a template's field."""
         execution = self.execution
         match field:
@@ -32,9 +32,9 @@ class Report:
             case "ReportingNode":
                 return self.node
             case "StartTime":
-                return GoTime(execution.started)
+                return TemplateTime(execution.started)
             case "FinishedAt":
-                return GoTime(execution.finished)
+                return TemplateTime(execution.finished)
             case "Success":
                 return _format_success(execution)
             case "NodeName":
@@ -47,7 +47,7 @@ class Report:
     def _output(self) -> str:
         """Return the output. As in Dkron, its first line says why the execution failed."""
         execution = self.execution
-        if execution.success or not execution.state.final:
+        if execution.success or not execution.state.is_final:
             return self.output
         ended = execution.state.value if execution.exit_code is None else f"exit status {execution.exit_code}"
         return f"{execution.error or ended}\n{self.output}"
@@ -57,18 +57,18 @@ class Report:
         lines = [
             f"Executed: {execution.job}",
             f"Reporting node: {self.node}",
-            f"Start time: {GoTime(execution.started)}",
-            f"End time: {GoTime(execution.finished)}",
+            f"Start time: {TemplateTime(execution.started)}",
+            f"End time: {TemplateTime(execution.finished)}",
             f"Success: {_format_success(execution)}",
             f"Node: {execution.node}",
             f"Output: {self._output()}",
             f"Execution group: {execution.group}",
         ]
-        for one in self.group[:MAX_LISTED]:
-            times = f"[Start]: {GoTime(one.started)} [End]: {GoTime(one.finished)}"
+        for one in self.group[:MAX_LISTED_EXECUTIONS]:
+            times = f"[Start]: {TemplateTime(one.started)} [End]: {TemplateTime(one.finished)}"
             lines.append(f"\t[Node]: {one.node} {times} [Success]: {_format_success(one)}")
-        if len(self.group) > MAX_LISTED:
-            lines.append(f"\tand {len(self.group) - MAX_LISTED} more")
+        if len(self.group) > MAX_LISTED_EXECUTIONS:
+            lines.append(f"\tand {len(self.group) - MAX_LISTED_EXECUTIONS} more")
         return "\n".join([*lines, ""])
 
 

@@ -16,46 +16,46 @@ from typing import Final
 import msgspec
 
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.leader.resources import Term, TermTask
+from dkronpy.cluster.leader.resources import TermContext, TermTask
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import PROBE
-from dkronpy.core.model.nodes.order import Key, Started
+from dkronpy.core.model.names import DRILL_JOB_NAME
+from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.mail import Mailer
-from dkronpy.features.reports.processors.running import Processors
+from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import (
-    MAIL,
-    TIMEOUT,
+    ATTEMPT_TIMEOUT_SECONDS,
+    MAIL_RECEIVER,
     ReportSender,
+    end_report_receivers,
     send_report,
-    told_at_end,
-    told_at_start,
+    start_report_receivers,
 )
-from dkronpy.features.reports.report import Report
+from dkronpy.features.reports.report import DkronReport
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
 
 log = logging.getLogger(__name__)
 
-OUTPUT: Final = 256_000
+REPORTED_OUTPUT_BYTES: Final = 256_000
 """A report contains this much of the end of the output, as in Dkron."""
-OUTPUT_WAIT: Final = 60.0
+OUTPUT_WAIT_SECONDS: Final = 60.0
 """Seconds to wait for more of an output that its node is still sending."""
-START_WAIT: Final = 5.0
+START_REPORT_WAIT_SECONDS: Final = 5.0
 """An end report waits this long for the execution's start report, because receivers expect that order."""
-HISTORY_RETRY: Final = 1.0
+HISTORY_RETRY_SECONDS: Final = 1.0
 
 _Work = Callable[[], Coroutine[None, None, None]]
 
 
 @dataclass(eq=False, repr=False)
-class Reporter(TermTask):
+class ReportTask(TermTask):
     """Sends the reports during one term of the leader. When an execution's reports are done, it puts the execution into
     the scheduler state's inbox and wakes the leader, which can then remove the run from the store."""
 
-    _board: Board
+    _scheduler: SchedulerState
     _history: History
     _feed: OutputFeed
     _settings: Callable[[], Settings]
@@ -64,68 +64,70 @@ class Reporter(TermTask):
     """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
 
     def __post_init__(self) -> None:
-        self._processors = Processors(self._history, self._settings, self._sender, self._needs_output)
+        self._processors = ProcessorRunner(self._history, self._settings, self._sender, self._needs_output)
         self._mailer = Mailer()
         self._senders: dict[str, ReportSender] = {}
-        self._queue: asyncio.Queue[tuple[Key | None, _Work]] = asyncio.Queue()
+        self._queue: asyncio.Queue[tuple[ExecutionKey | None, _Work]] = asyncio.Queue()
         """The reports to send. A start report comes with the key of its execution."""
-        self._starts: dict[Key, asyncio.Task[None]] = {}
+        self._starts: dict[ExecutionKey, asyncio.Task[None]] = {}
         """Reports of starts that are being sent."""
-        self._in_progress: dict[Key, Execution] = {}
+        self._in_progress: dict[ExecutionKey, Execution] = {}
         """Ended executions whose reports are being sent."""
 
     @classmethod
-    def of(cls, term: Term) -> Reporter:
+    def for_term(cls, term: TermContext) -> ReportTask:
         parts = term.resources
-        return cls(term.board, parts.history, parts.catalog.feed, parts.settings, term.wake, parts.metrics.reported)
+        return cls(
+            term.scheduler, parts.history, parts.catalog.feed, parts.settings, term.wake, parts.metrics.count_report
+        )
 
     # ---- from the leader
 
-    async def output_coming(self, chunks: Sequence[OutputChunk]) -> None:
-        await self._processors.output_coming(chunks)
+    async def before_output(self, chunks: Sequence[OutputChunk]) -> None:
+        await self._processors.buffer_output(chunks)
 
-    def started(self, message: Started) -> None:
+    def on_execution_start(self, message: ExecutionStarted) -> None:
         """Report that a node has started an execution."""
         settings = self._settings()
-        if not any(told_at_start(settings)) or message.key[0] == PROBE:
+        if not any(start_report_receivers(settings)) or message.key[0] == DRILL_JOB_NAME:
             return
-        execution = self._board.runs.execution(message.key)
-        job = None if execution is None else self._board.job_of(execution)
+        execution = self._scheduler.runs.execution(message.key)
+        job = None if execution is None else self._scheduler.job_of(execution)
         if execution is not None and job is not None:
             running = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
             self._queue.put_nowait((message.key, partial(self._report_start, running, job, settings)))
 
-    def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
+    def on_results_stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
         """Report on ended executions that the history has stored. Return the executions that need no report."""
         settings = self._settings()
         return [execution for execution in executions if not self._queue_end_report(execution, settings)]
 
     def _queue_end_report(self, execution: Execution, settings: Settings) -> bool:
         """Begin to report on an execution. Return false if there is nothing to report, or if that has been done."""
-        run = self._board.runs.get((execution.job, execution.group))
-        job = self._board.job_of(execution)
-        if run is None or job is None or not execution.state.ran or execution.key in run.reports_sent:
+        run = self._scheduler.runs.get((execution.job, execution.group))
+        job = self._scheduler.job_of(execution)
+        if run is None or job is None or not execution.state.may_have_run or execution.key in run.reports_sent:
             return False
-        if self._board.from_backup(execution.fire) or execution.recalled:
+        if self._scheduler.is_from_trial_restore(execution.fire) or execution.is_recalled:
             return False
-        receivers = tuple(told_at_end(settings, job))
+        receivers = tuple(end_report_receivers(settings, job))
         # Only the last attempt is reported, but the processors run for every attempt.
-        if receivers and run.retried(execution):
+        if receivers and run.was_retried(execution):
             receivers = ()
         if not job.processors and not receivers:
             return False
         old = self._in_progress.get(execution.key)
         self._in_progress[execution.key] = execution
         # The history may store an execution again. That only needs a new report if the result has changed.
-        if old is None or old.outline != execution.outline:
+        if old is None or old.without_details != execution.without_details:
             self._queue.put_nowait((None, partial(self._report_end, execution, job, run, receivers)))
         return True
 
-    def _needs_output(self, key: Key) -> bool:
+    def _needs_output(self, key: ExecutionKey) -> bool:
         """Return whether an execution's processors have yet to run."""
-        execution = self._board.runs.execution(key)
-        job = None if execution is None else self._board.job_of(execution)
-        return job is not None and bool(job.processors) and key not in self._board.runs[key[:2]].reports_sent
+        execution = self._scheduler.runs.execution(key)
+        job = None if execution is None else self._scheduler.job_of(execution)
+        return job is not None and bool(job.processors) and key not in self._scheduler.runs[key[:2]].reports_sent
 
     # ---- sending
 
@@ -141,10 +143,10 @@ class Reporter(TermTask):
                         task.add_done_callback(lambda _, key=start: self._starts.pop(key, None))
 
     async def _report_start(self, execution: Execution, job: Job, settings: Settings) -> None:
-        async def load() -> Report:
-            return Report(execution, node=settings.node_name)
+        async def load() -> DkronReport:
+            return DkronReport(execution, node=settings.node_name)
 
-        await self._send(told_at_start(settings), execution, job, load)
+        await self._send(start_report_receivers(settings), execution, job, load)
 
     async def _report_end(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
         try:
@@ -152,11 +154,11 @@ class Reporter(TermTask):
         except Exception:  # the leader must go on
             log.exception("a report failed", extra={"job": job.name, "execution": execution.id})
         newest = self._in_progress.get(execution.key, execution)
-        if newest.outline == execution.outline:  # the same result, perhaps with details that came later
+        if newest.without_details == execution.without_details:  # the same result, perhaps with details that came later
             self._in_progress.pop(execution.key, None)
             execution = newest
-        self._board.inbox.reports_sent.add(execution.key)
-        self._board.inbox.stored.append(execution)
+        self._scheduler.inbox.reports_sent.add(execution.key)
+        self._scheduler.inbox.archived.append(execution)
         self._wake()
 
     async def _process(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
@@ -165,24 +167,24 @@ class Reporter(TermTask):
         if job.processors and not await self._is_output_replaced(execution):
             await self._processors.run(job, execution)
 
-        async def load_report() -> Report:
-            output = (await self._read_tail(execution, OUTPUT)).data
-            group = [other for other in run.executions.values() if other.state.final]
-            return Report(execution, output.decode("utf-8", "replace"), group, self._settings().node_name)
+        async def load_report() -> DkronReport:
+            output = (await self._read_tail(execution, REPORTED_OUTPUT_BYTES)).data
+            group = [other for other in run.executions.values() if other.state.is_final]
+            return DkronReport(execution, output.decode("utf-8", "replace"), group, self._settings().node_name)
 
         if (start := self._starts.get(execution.key)) is not None:
-            await asyncio.wait([start], timeout=START_WAIT)
+            await asyncio.wait([start], timeout=START_REPORT_WAIT_SECONDS)
             start.cancel()
         await self._send(receivers, execution, job, load_report)
 
     async def _send(
-        self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[Report]]
+        self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[DkronReport]]
     ) -> None:
-        async def send(receiver: str, report: Report) -> None:
+        async def send(receiver: str, report: DkronReport) -> None:
             await send_report(receiver, report, job, self._settings(), self._mailer)
 
         async def deliver(receiver: str) -> None:
-            timeout = None if receiver == MAIL else TIMEOUT  # SMTP has its own timeouts
+            timeout = None if receiver == MAIL_RECEIVER else ATTEMPT_TIMEOUT_SECONDS  # SMTP has its own timeouts
             await self._sender(receiver).deliver(execution, load, partial(send, receiver), timeout)
 
         await asyncio.gather(*map(deliver, receivers))
@@ -200,7 +202,7 @@ class Reporter(TermTask):
             return
         with suppress(TimeoutError), self._feed.follow(execution.key) as grown:
             while execution.output_size > (await self._read_tail(execution, 1)).size:
-                async with asyncio.timeout(OUTPUT_WAIT):
+                async with asyncio.timeout(OUTPUT_WAIT_SECONDS):
                     await grown.wait()
                 grown.clear()
 
@@ -212,6 +214,6 @@ class Reporter(TermTask):
         """Return the end of the output, once the history can be read."""
         while True:
             try:
-                return await self._history.output(*execution.key, offset=-size, limit=size)
+                return await self._history.read_output(*execution.key, offset=-size, limit=size)
             except HistoryError:
-                await asyncio.sleep(HISTORY_RETRY)
+                await asyncio.sleep(HISTORY_RETRY_SECONDS)

@@ -11,27 +11,27 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import MediaTypes
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import Problem, answer, invalid, retry_later
+from dkronpy.api.base.responses import HttpError, invalid, respond, retry_later
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.units import format_duration
-from dkronpy.features.standby.model import Inquiry, Pairing, Promotion
-from dkronpy.features.standby.store import Pairings, bulletin, pairing_of
+from dkronpy.features.standby.model import Pairing, Promotion, SyncRequest
+from dkronpy.features.standby.store import PairingWriter, build_sync_response, pairing_of
 
-WAIT: Final = 25.0
+TAKEOVER_TIMEOUT_SECONDS: Final = 25.0
 
 _UNPAIRED: Final = Pairing("")
 _SyncBody = Annotated[bytes, InBody({"type": "object"}, read_body, required=True)]
 _SyncResponse = Annotated[web.Response, MediaTypes({"application/json": {"type": "object"}})]
 
 
-class StandbyShape(msgspec.Struct, frozen=True):
+class StandbySchema(msgspec.Struct, frozen=True):
     """Whether this cluster schedules or stands by for another one."""
 
     standby: bool
@@ -54,21 +54,21 @@ class StandbyShape(msgspec.Struct, frozen=True):
 
 @dataclass(eq=False, repr=False)
 class StandbyRoutes(ContextResource, tag="cluster"):
-    _pairings: Pairings
+    _pairings: PairingWriter
 
     @property
     def _own_pairing(self) -> Pairing:
         pairing = pairing_of(self._mirror)
         return _UNPAIRED if pairing is None else pairing.value
 
-    @route("GET /v1/standby", Need.SIGN_IN)
-    async def standby(self, request: web.Request) -> StandbyShape:
+    @route("GET /v1/standby", Permission.SIGN_IN)
+    async def standby(self, request: web.Request) -> StandbySchema:
         """Whether this cluster schedules or stands by for another one.
 
         A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start
         runs."""
         pairing, settings = self._own_pairing, self._settings()
-        shape = StandbyShape(
+        shape = StandbySchema(
             standby=pairing.standby,
             since=time_or_null(pairing.since),
             by=pairing.by,
@@ -81,37 +81,37 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         )
         return shape
 
-    @route("POST /v1/standby/promote", Need.ADMIN, errors=[400, 409, 503, 507])
-    async def promote(self, request: web.Request, force: QueryFlag) -> StandbyShape:
+    @route("POST /v1/standby/promote", Permission.ADMIN, errors=[400, 409, 503, 507])
+    async def promote(self, request: web.Request, force: QueryFlag) -> StandbySchema:
         """Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
 
         force: Take over even if the other cluster answers but can't be stopped.
         200: This cluster schedules, or is still `switching`."""
-        await self._pairings.ask(Promotion(by(request), force))
+        await self._pairings.request_promotion(Promotion(author_of(request), force))
         await self._wait_until_settled()
         if (pairing := self._own_pairing).standby and _is_settled(pairing):
-            raise Problem(
+            raise HttpError(
                 409,
                 f"the other cluster may be running the jobs, and can't be stopped: {pairing.trouble}. To take over "
                 "anyway: dkron standby promote --force (?force=true)",
             )
         return await self.standby(request)
 
-    @route("POST /v1/standby/follow", Need.ADMIN, errors=[409, 503, 507])
-    async def follow_other(self, request: web.Request) -> StandbyShape:
+    @route("POST /v1/standby/follow", Permission.ADMIN, errors=[409, 503, 507])
+    async def follow_other(self, request: web.Request) -> StandbySchema:
         """Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`."""
         if not self._settings().standby_of:
-            raise Problem(409, "there is no cluster to follow: start every server with --standby-of URL")
-        await self._pairings.follow(by=by(request))
+            raise HttpError(409, "there is no cluster to follow: start every server with --standby-of URL")
+        await self._pairings.follow(by=author_of(request))
         await self._wait_until_settled()
         return await self.standby(request)
 
-    @route("POST /v1/standby/exchange", Need.ADMIN, errors=[503, 507])
+    @route("POST /v1/standby/exchange", Permission.ADMIN, errors=[503, 507])
     async def exchange(self, request: web.Request, body: _SyncBody) -> _SyncResponse:
         """Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes
         over. Returns the role of this cluster, and its records. Secrets are encrypted."""
         try:
-            sync_request = msgspec.json.decode(body, type=Inquiry)
+            sync_request = msgspec.json.decode(body, type=SyncRequest)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise invalid(("", f"only the leader of another cluster sends this request: {error}")) from None
         mirror = self._mirror
@@ -120,14 +120,14 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         if pairing_of(mirror) is None and self._settings().standby_of:
             raise retry_later("its leader has yet to find out whether it stands by")
         # If the other cluster has taken over, this one has to stand by before it responds.
-        await self._pairings.meet(sync_request.stance)
-        return answer(request, bulletin(mirror, self._own_pairing, sync_request, self._now()))
+        await self._pairings.step_down_if_needed(sync_request.stance)
+        return respond(request, build_sync_response(mirror, self._own_pairing, sync_request, self._now()))
 
     async def _wait_until_settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(WAIT):
-                await self._pairings.until(_is_settled)
+            async with asyncio.timeout(TAKEOVER_TIMEOUT_SECONDS):
+                await self._pairings.wait_until(_is_settled)
 
 
 def _is_settled(pairing: Pairing) -> bool:

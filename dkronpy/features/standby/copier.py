@@ -1,4 +1,4 @@
-"""Writes the records of the active cluster to the store of its standby cluster. `liaison.py` fetches them.
+"""Writes the records of the active cluster to the store of its standby cluster. `replicator.py` fetches them.
 
 Most records are simply overwritten. Users can edit *two-way* records, such as secrets and channels, in either cluster,
 so the newer version wins, and a deletion leaves a marker. *Unseen* jobs were edited here while this cluster was active
@@ -15,25 +15,33 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import ANONYMOUS
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
-from dkronpy.features.standby.model import BY, Bulletin, Inquiry, Pairing, Stance, with_counters
-from dkronpy.features.standby.rules import Copied
-from dkronpy.features.standby.store import relative_key, shared_kinds, shared_records
+from dkronpy.features.standby.model import (
+    STANDBY_AUTHOR,
+    Pairing,
+    PairingStatus,
+    SyncRequest,
+    SyncResponse,
+    with_counters,
+)
+from dkronpy.features.standby.rules import CopyResult
+from dkronpy.features.standby.store import relative_key, replicated_kinds, replicated_records
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.kinds import AnyKind, Standby
+from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writers.secrets import JobSecrets, Sealing
-from dkronpy.storage.catalog.writing import Writer, guard
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
+from dkronpy.storage.catalog.writing import Writer, guard_unchanged
+from dkronpy.storage.store.contract import CommitTooLargeError, Delete, Guard, Operation, Put, Store
 from dkronpy.util.plain_text import join_names
 
-AT_ONCE: Final = 32
-PAGE: Final = 10_000
+MAX_CONCURRENT_WRITES: Final = 32
+RECORDS_PER_PAGE: Final = 10_000
 """Responses are paged, because a response that takes too long would make the other cluster look dead."""
 
 _NEWER_KINDS: Final = frozenset({"backfills", "roles", "views", "deletions"})
@@ -56,18 +64,21 @@ _WRITE_CONFLICT: Final = "again"
 """This result replaces a message if the write has collided with another write, and must be repeated."""
 
 
-class Copier(Writer):
+class RecordCopier(Writer):
     """Applies sync responses, and remembers between them which records remain to be copied."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], sealing: Sealing) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], sealing: SecretCipher) -> None:
         super().__init__(store, mirror, now)
-        self._jobs = Jobs(store, mirror, now)
+        self._jobs = JobRecordWriter(store, mirror, now)
         self._cipher = sealing
         self.states: dict[str, JobState] = {}
         """The copied job states that remain to be written. They are left to the leader, the only writer of states."""
         self._is_peer_old = False
-        self._kinds = shared_kinds(mirror.keys)
-        self._encryption_contexts = {CHANNELS.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
+        self._kinds = replicated_kinds(mirror.keys)
+        self._encryption_contexts = {
+            CHANNELS.name: ChannelWriter.secret_name_format,
+            mirror.keys.secret.name: JobSecretWriter.secret_name_format,
+        }
         self.revision = 0
         """The revision of the other cluster's store up to which changes were received. 0 requests a full copy."""
         self._needs_keys = False
@@ -75,15 +86,15 @@ class Copier(Writer):
         self._to_copy: dict[str, str | None] = {}
         """The JSON of the records that may differ here, by key. None means that the other cluster lacks the record."""
 
-    def inquiry(self, status: Stance) -> Inquiry:
-        return Inquiry(status, self.revision, PAGE, self._needs_keys)
+    def next_request(self, status: PairingStatus) -> SyncRequest:
+        return SyncRequest(status, self.revision, RECORDS_PER_PAGE, self._needs_keys)
 
-    async def copy(self, response: Bulletin, pairing: Versioned[Pairing]) -> Copied | None:
+    async def copy(self, response: SyncResponse, pairing: Versioned[Pairing]) -> CopyResult | None:
         """Write the records that differ. Return None if the copy needs another response. Raises StoreError."""
         if not self._queue_changes(response):
             return None
         # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
-        fence = guard(self._keys.of(PAIRING)(), pairing)
+        fence = guard_unchanged(self._keys.of(PAIRING)(), pairing)
         keys_by_problem: dict[str, list[str]] = {}
         for batch in _batches(self._to_copy):
             problems = await asyncio.gather(*(self._write(key, fence, pairing.value.unseen) for key in batch))
@@ -97,14 +108,16 @@ class Copier(Writer):
         self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
         if deleted := sorted(self._deleted_only_here()):
             keys_by_problem[_DELETED_MESSAGE] = deleted
-        return Copied(tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
+        return CopyResult(tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
 
-    def _queue_changes(self, response: Bulletin) -> bool:
+    def _queue_changes(self, response: SyncResponse) -> bool:
         """Queue the changed records, and return whether all changes are known now."""
-        self._is_peer_old = response.of_old_release
+        self._is_peer_old = response.is_from_old_release
         if response.whole:
             self._peer_keys.clear()
-            self._to_copy = {relative_key(self._keys, kind, id): None for kind, id, _ in shared_records(self._mirror)}
+            self._to_copy = {
+                relative_key(self._keys, kind, id): None for kind, id, _ in replicated_records(self._mirror)
+            }
         self._peer_keys.update(response.records)
         self._to_copy.update(response.records)
         self.revision = response.revision
@@ -152,21 +165,21 @@ class Copier(Writer):
             return _NO_KEY_MESSAGE
         else:
             operations = _replace_operations(kind, id, old, None if new is None else self._as_copy(kind, new))
-        return await self._apply([fence, guard(kind.key(id), stored)], operations) if operations else ""
+        return await self._apply([fence, guard_unchanged(kind.key(id), stored)], operations) if operations else ""
 
     def _as_copy(self, kind: AnyKind, record: Any) -> Any:
         """Return a record of the other cluster as this one stores it."""
         keys = self._keys
         if kind is keys.of(DELETIONS) or (kind is keys.link and record.by != ANONYMOUS):
             return replace(record, copied=True)
-        return replace(record, by=BY) if kind.life_cycle.standby is Standby.TWO_WAY else record
+        return replace(record, by=STANDBY_AUTHOR) if kind.life_cycle.standby is OnStandby.TWO_WAY else record
 
     def _should_keep_local(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
         """Return whether the local record `old` wins over the other cluster's record `new`. Either may be None."""
         keys = self._keys
         if self._is_peer_old and kind.name in _NEWER_KINDS:
             return True
-        if kind.life_cycle.standby is Standby.TWO_WAY:
+        if kind.life_cycle.standby is OnStandby.TWO_WAY:
             if new is None:
                 return old is None or not self._is_deleted_at_peer(key, old)
             return new.since <= (self._local_deletion_time(key) if old is None else old.since)
@@ -193,7 +206,7 @@ class Copier(Writer):
         """Return whether the other cluster has deleted a record that it lacks, as opposed to never having had it."""
         deletion = self._keys.of(DELETIONS)
         text = self._to_copy.get(relative_key(self._keys, deletion, key))
-        return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)
+        return record.by == STANDBY_AUTHOR or (text is not None and deletion.decode(text).at >= record.since)
 
     def _is_undecryptable(self, kind: AnyKind, name: str, record: Any) -> bool:
         """Return whether a record has secrets that no key of this cluster can decrypt."""
@@ -205,7 +218,7 @@ class Copier(Writer):
     async def _apply(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> str:
         try:
             return _WRITE_CONFLICT if await self._commit(guards, operations) is None else ""
-        except TooLarge:
+        except CommitTooLargeError:
             return _TOO_LARGE_MESSAGE
 
     async def _job_operations(self, old: Job | None, new: Job) -> Sequence[Operation]:
@@ -214,9 +227,9 @@ class Copier(Writer):
             return []
         before = 0 if old is None else old.since
         if old is None and new.name in self._mirror.states:  # a deleted job had this name
-            before = max((edit.since for edit in await self._jobs.edits(new.name)), default=0)
+            before = max((edit.since for edit in await self._jobs.list_edits(new.name)), default=0)
         job = replace(new, since=max(new.since, before + 1))
-        return self._put_revisions([job], BY)
+        return self._put_revisions([job], STANDBY_AUTHOR)
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:
         """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors."""
@@ -227,13 +240,13 @@ class Copier(Writer):
         gone.difference_update(keep)
         while leaves := [name for name in gone if name in jobs and name not in self._mirror.dependents]:
             for name in leaves:
-                await self._jobs.delete(name, by=BY, take=True)
+                await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
 
 
 def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
     """Yield the keys in batches that can be written at the same time. All jobs come before their states."""
     for _, of_kind in groupby(sorted(keys), lambda key: key.partition("/")[0]):
-        while batch := list(islice(of_kind, AT_ONCE)):
+        while batch := list(islice(of_kind, MAX_CONCURRENT_WRITES)):
             yield batch
 
 

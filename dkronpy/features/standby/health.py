@@ -6,12 +6,12 @@ from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.watchdog.cluster_faults import LASTING, sentences, timestamp
+from dkronpy.features.alerts.watchdog.cluster_faults import ALARM_DELAY_SECONDS, format_timestamp, join_sentences
 from dkronpy.features.standby.model import Pairing
 from dkronpy.features.standby.store import pairing_of
 from dkronpy.storage.catalog.mirror import Mirror
 
-OUT_OF_TOUCH: Final = 60.0
+LINK_ALARM_DELAY_SECONDS: Final = 60.0
 
 
 def standby_check(mirror: Mirror) -> ClusterCheck:
@@ -26,13 +26,13 @@ def standby_check(mirror: Mirror) -> ClusterCheck:
     return ClusterCheck(
         name="standby",
         probe=probe,
-        repaired_of={
+        resolved_text_by_subject={
             "link": "The cluster and its standby work together again",
             "missing": "The standby no longer lacks anything that jobs need",
             "takeover": "The takeover by the standby is complete",
         },
-        of_nodes=False,
-        other_ends={
+        subject_is_node=False,
+        other_end_texts={
             "This cluster is no longer one of a pair.": lambda _of, _since: pairing_of(mirror) is None,
             "The standby has taken over, which ends the alarm {name}.": has_taken_over,
         },
@@ -45,15 +45,20 @@ def standby_faults(pairing: Pairing) -> dict[str, Fault]:
     if pairing.unplanned:
         faults["standby/takeover"] = Fault(
             "The standby has taken over.",
-            f"It has been running the jobs since {timestamp(pairing.since)}, without having stopped the other "
+            f"It has been running the jobs since {format_timestamp(pairing.since)}, without having stopped the other "
             "cluster. If that one is only cut off, jobs run in both until they are in touch again. It then becomes the "
             "standby.",
         )
     elif pairing.trouble:
         title = "This standby is not following the other cluster." if pairing.standby else "The standby is not ready."
-        faults["standby/link"] = Fault(title, sentences([pairing.trouble]), OUT_OF_TOUCH, live=True)
+        faults["standby/link"] = Fault(
+            title, join_sentences([pairing.trouble]), LINK_ALARM_DELAY_SECONDS, updates_alarm=True
+        )
     if pairing.missing:
         faults["standby/missing"] = Fault(
-            "This standby lacks something that jobs need.", sentences(pairing.missing), LASTING, live=True
+            "This standby lacks something that jobs need.",
+            join_sentences(pairing.missing),
+            ALARM_DELAY_SECONDS,
+            updates_alarm=True,
         )
     return faults

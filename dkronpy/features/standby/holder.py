@@ -10,25 +10,25 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.cluster.election.claims import Deposed
-from dkronpy.cluster.leader.resources import Holder, Resources
+from dkronpy.cluster.election.claims import LeadershipLostError
+from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
 from dkronpy.core.model.records import Cursor, Epoch
-from dkronpy.core.planner.board import Board
-from dkronpy.features.standby.hold import FromOther, StandbyHold
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.features.standby.hold import PeerUpdates, StandbyHold
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.features.standby.store import is_dormant, pairing_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.storage.catalog.writing import guard
-from dkronpy.storage.store.contract import Conflict, Put, StoreError
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.catalog.writing import guard_unchanged
+from dkronpy.storage.store.contract import Put, StoreConflictError, StoreError
 
 
 @dataclass(eq=False, repr=False)
-class StandbyHolder(Holder):
+class StandbyHolder(FireSuspension):
     _mirror: Mirror
     _determine_role: Callable[[], Awaitable[None]]
     """Finds out whether this cluster is the standby, and stores the result."""
-    _peer_updates: FromOther
+    _peer_updates: PeerUpdates
 
     @property
     def reason(self) -> str:
@@ -37,23 +37,23 @@ class StandbyHolder(Holder):
     async def check(self) -> None:
         await self._determine_role()
 
-    def attach(self, board: Board, *, held: bool) -> None:
-        board.hold = StandbyHold(board, self._peer_updates, active=held)
-        self.changed(board, ())
+    def attach(self, scheduler: SchedulerState, *, fires_suspended: bool) -> None:
+        scheduler.hold = StandbyHold(scheduler, self._peer_updates, active=fires_suspended)
+        self.on_store_change(scheduler, ())
 
-    def changed(self, board: Board, changes: Sequence[Change]) -> bool:
+    def on_store_change(self, scheduler: SchedulerState, changes: Sequence[RecordChange]) -> bool:
         pairing = pairing_of(self._mirror)
-        board.hold.backfills = () if pairing is None else pairing.value.backfilling
+        scheduler.hold.backfills = () if pairing is None else pairing.value.backfilling
         return pairing is not None and pairing.value.pending and any(change.kind == PAIRING.name for change in changes)
 
-    def must_switch(self, board: Board) -> bool:
+    def is_transition_due(self, scheduler: SchedulerState) -> bool:
         """Return whether the role has changed, and the leader has finished the work of the old role."""
         if (pairing := pairing_of(self._mirror)) is None or not pairing.value.pending:
             return False
-        copying = board.hold.active and self._peer_updates.states
-        return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
+        copying = scheduler.hold.active and self._peer_updates.states
+        return not (scheduler.backlogs or scheduler.upcoming_edits or scheduler.inbox.edits or copying)
 
-    async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
+    async def apply_transition(self, resources: LeaderResources, epoch: Versioned[Epoch]) -> None:
         """Commit a pending change of role, before the scheduler state is loaded. A failure ends the leadership."""
         mirror, keys = resources.mirror, resources.keys
         while (pairing := pairing_of(mirror)) is not None and pairing.value.pending:
@@ -73,14 +73,14 @@ class StandbyHolder(Holder):
             operations.append(Put(keys.of(PAIRING)(), encode(new)))
             seen = mirror.revision
             try:
-                guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), pairing)]
-                await mirror.reached(await resources.store.commit(guards, operations))
-            except Conflict as conflict:
+                guards = [guard_unchanged(keys.epoch(), epoch), guard_unchanged(keys.of(PAIRING)(), pairing)]
+                await mirror.wait_for_revision(await resources.store.commit(guards, operations))
+            except StoreConflictError as conflict:
                 if conflict.key == keys.epoch():
-                    raise Deposed("another server has claimed the lead") from None
-                await mirror.reached(seen + 1)
+                    raise LeadershipLostError("another server has claimed the lead") from None
+                await mirror.wait_for_revision(seen + 1)
             except StoreError as error:
-                raise Deposed(f"can't switch between scheduling and standing by: {error}") from error
+                raise LeadershipLostError(f"can't switch between scheduling and standing by: {error}") from error
 
 
 def _has_loaded_all_jobs(mirror: Mirror) -> bool:

@@ -8,9 +8,9 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.base.context import Hooks
-from dkronpy.api.base.requests import subject_of
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.context import ApiHooks
+from dkronpy.api.base.requests import first_segment
+from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.records import Pause
 from dkronpy.features.standby.store import is_dormant, pairing_of
@@ -25,21 +25,25 @@ _LOCAL_REQUEST_PATTERN: Final = re.compile(r"/executions|/records/|^DELETE .*/ba
 """These requests are allowed nevertheless, because they concern the standby's own runs or cancel a backfill."""
 
 
-class StandbyHooks(Hooks):
+class StandbyHooks(ApiHooks):
     def __init__(self, mirror: Mirror, settings: Callable[[], Settings]) -> None:
         self._mirror = mirror
         self._settings = settings
 
     def check_write(self, request: web.Request) -> None:
         """Refuse the request with status 409 if this is the standby, and the change belongs to the active cluster."""
-        if not self.dormant() or (resource := request.match_info.route.resource) is None:
+        if not self.is_standby() or (resource := request.match_info.route.resource) is None:
             return
         path = resource.canonical
-        if subject_of(path) in _REPLICATED_RESOURCES and not _LOCAL_REQUEST_PATTERN.search(f"{request.method} {path}"):
+        if first_segment(path) in _REPLICATED_RESOURCES and not _LOCAL_REQUEST_PATTERN.search(
+            f"{request.method} {path}"
+        ):
             other = next(iter(self._settings().standby_of), "the other one")
-            raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
+            raise HttpError(
+                409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote"
+            )
 
-    def dormant(self) -> bool:
+    def is_standby(self) -> bool:
         return is_dormant(self._mirror)
 
     def pause(self) -> Pause | None:

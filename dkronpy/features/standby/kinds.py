@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from dkronpy.features.standby.model import Deletion, Pairing
-from dkronpy.storage.catalog.keys import LOCAL, SHARED
-from dkronpy.storage.catalog.kinds import OnDelete, Quoted, Single
+from dkronpy.features.standby.model import DeletionMarker, Pairing
+from dkronpy.storage.catalog.keys import LOCAL_LIFE_CYCLE, SHARED_LIFE_CYCLE
+from dkronpy.storage.catalog.kinds import OnDelete, QuotedKind, SingletonKind
 
-PAIRING: Final = Single("standby", Pairing, replace(LOCAL, job=OnDelete.KEPT))
-DELETIONS: Final = Quoted("deletions", Deletion, replace(SHARED, channel=OnDelete.KEPT))
+PAIRING: Final = SingletonKind("standby", Pairing, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT))
+DELETIONS: Final = QuotedKind("deletions", DeletionMarker, replace(SHARED_LIFE_CYCLE, channel=OnDelete.KEPT))
 """Each marker of a deletion is named after the deleted record's key, without the cluster's key prefix."""
 
-KINDS: Final = (PAIRING, DELETIONS)
+STANDBY_RECORD_KINDS: Final = (PAIRING, DELETIONS)

@@ -8,13 +8,14 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.job import Job, JobState, Leftovers
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, StandbyResults
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.values.units import TimeNs
 
-BY: Final = "standby"
+STANDBY_AUTHOR: Final = "standby"
 """The audit log names this author for copied records and for automatic changes of role."""
-MAX_UNSEEN: Final = 500
+MAX_UNSEEN_JOBS: Final = 500
 
 
 class Promotion(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -59,7 +60,7 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Warnings about what this standby lacks for running the jobs after a takeover."""
 
     @property
-    def dormant(self) -> bool:
+    def is_dormant(self) -> bool:
         """Whether the leader must not start scheduled runs."""
         return self.standby or self.pending
 
@@ -71,7 +72,7 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return max(self.decided, min([(cursor.time, cursor.job), *((s.start, s.job) for s in cursor.sweeps)]))
 
 
-class Stance(msgspec.Struct, frozen=True, gc=False):
+class PairingStatus(msgspec.Struct, frozen=True, gc=False):
     """The part of a cluster's `Pairing` that it sends to the other cluster. `schedules` means that it is active."""
 
     id: str
@@ -81,15 +82,15 @@ class Stance(msgspec.Struct, frozen=True, gc=False):
     copied: TimeNs
 
     @classmethod
-    def of(cls, pairing: Pairing) -> Stance:
+    def of(cls, pairing: Pairing) -> PairingStatus:
         return cls(pairing.id, pairing.other, not pairing.standby, pairing.turn, pairing.copied)
 
 
-class Inquiry(msgspec.Struct, frozen=True, gc=False):
+class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     """A leader's request to the other cluster. `stance` is the sender's status. It asks for the records that changed
     `after` this revision of the other store: 0 means all records, and None means no records."""
 
-    stance: Stance
+    stance: PairingStatus
     after: int | None = None
     most: int = 0
     """The approximate page size in records, or 0 for no limit."""
@@ -97,7 +98,7 @@ class Inquiry(msgspec.Struct, frozen=True, gc=False):
     """Whether the response should list the keys of all records, so that deletions can be found."""
 
 
-class Cancellation(msgspec.Struct, frozen=True, gc=False):
+class BackfillCancellation(msgspec.Struct, frozen=True, gc=False):
     """Says which user has cancelled a backfill. `job` and `since` identify the backfill."""
 
     job: str
@@ -105,10 +106,10 @@ class Cancellation(msgspec.Struct, frozen=True, gc=False):
     by: str
 
 
-class Bulletin(msgspec.Struct, frozen=True, gc=False):
+class SyncResponse(msgspec.Struct, frozen=True, gc=False):
     """The response to a sync request, as of `now` and this `revision` of the store. `stance` is the sender's status."""
 
-    stance: Stance
+    stance: PairingStatus
     stopped: bool
     """Whether the sender's leader has stopped scheduling, so that its cursor `decided` is final."""
     decided: tuple[TimeNs, str]
@@ -126,20 +127,20 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     """The keys of all records, if the request has asked for them."""
     notified: TimeNs | None = None
     """The id of the last notification batch that the job states reflect."""
-    leftovers: dict[str, Leftovers] = {}
+    leftovers: dict[str, StandbyResults] = {}
     """The results of the runs that ended after the sender became the standby, by job."""
     backfilling: tuple[str, ...] = ()
     """Jobs whose backfills have runs in flight in a standby."""
-    cancellations: tuple[Cancellation, ...] = ()
+    cancellations: tuple[BackfillCancellation, ...] = ()
     """Backfills that are cancelled in a standby, and have yet to end."""
 
     @property
-    def of_old_release(self) -> bool:
+    def is_from_old_release(self) -> bool:
         """Whether the sender is release 0.3.0, which sends fewer kinds of records, and only counters as states."""
         return self.notified is None
 
 
-class Deletion(msgspec.Struct, frozen=True, gc=False):
+class DeletionMarker(msgspec.Struct, frozen=True, gc=False):
     """Marks the deletion of a record that users can write in either cluster. Without the marker, a deleted record would
     look as if the cluster had never had it."""
 
@@ -148,20 +149,20 @@ class Deletion(msgspec.Struct, frozen=True, gc=False):
     """Whether the record was deleted in the other cluster."""
 
 
-def gives_way(pairing: Pairing, peer: Stance) -> bool:
+def must_step_down(pairing: Pairing, peer: PairingStatus) -> bool:
     """Return whether this cluster must stop scheduling, because its standby has taken over or is about to."""
     return not pairing.standby and peer.schedules and peer.other == pairing.id and peer.turn > pairing.turn
 
 
-def stood_down(pairing: Pairing, peer: Stance, jobs: Iterable[Job], now: TimeNs) -> Pairing:
+def step_down(pairing: Pairing, peer: PairingStatus, jobs: Iterable[Job], now: TimeNs) -> Pairing:
     """Return the pairing record with which an active cluster becomes the standby."""
-    unseen = tuple(job.name for job in jobs if job.since > peer.copied)[:MAX_UNSEEN]
+    unseen = tuple(job.name for job in jobs if job.since > peer.copied)[:MAX_UNSEEN_JOBS]
     return Pairing(
         pairing.id,
         peer.id,
         standby=True,
         since=now,
-        by=BY,
+        by=STANDBY_AUTHOR,
         pending=True,
         turn=peer.turn,
         decided=pairing.decided,
@@ -169,7 +170,7 @@ def stood_down(pairing: Pairing, peer: Stance, jobs: Iterable[Job], now: TimeNs)
     )
 
 
-def with_shared(state: JobState, source: JobState) -> JobState:
+def with_replicated_fields(state: JobState, source: JobState) -> JobState:
     """Return `source` with the fields of `state` that aren't replicated, as they track the local leader's progress."""
     return msgspec.structs.replace(
         source,

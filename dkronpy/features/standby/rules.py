@@ -12,82 +12,88 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.planner.placement.targeting import Candidates
+from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.standby.model import BY, Bulletin, Pairing, Stance, gives_way
+from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, PairingStatus, SyncResponse, must_step_down
 from dkronpy.util.plain_text import join_names
 
-LONGEST_ROUND: Final = 8 * SECOND
+MAX_COUNTED_GAP_NS: Final = 8 * SECOND
 """A longer gap between two attempts means that this server was frozen or overloaded, so the excess isn't downtime."""
-GRACE: Final = 5 * SECOND
+PROMOTION_GRACE_NS: Final = 5 * SECOND
 """How long a promotion waits for a cluster that doesn't respond, because it may only be changing its leader."""
-NEWS: Final = 60 * SECOND
+MIN_TAKEOVER_ALARM_NS: Final = 60 * SECOND
 
 _FOLLOW_HINT: Final = "dkron standby follow replaces the jobs of this cluster with those of the other"
 
 
-class Setback(NamedTuple):
+class SyncFailure(NamedTuple):
     """The reason why a sync failed. Only `is_peer_down` suggests that no cluster is scheduling jobs."""
 
     text: str
-    silent: bool = False
+    is_peer_down: bool = False
 
 
-UNSET: Final = Setback("standby-of is not set, so this cluster can't reach the other one: set it on every server")
+NOT_CONFIGURED: Final = SyncFailure(
+    "standby-of is not set, so this cluster can't reach the other one: set it on every server"
+)
 
 
-class Copied(NamedTuple):
+class CopyResult(NamedTuple):
     """The result of a complete copy. `Pairing` describes the fields."""
 
     missing: tuple[str, ...] = ()
     unseen: tuple[str, ...] = ()
 
 
-class Silence:
+class PeerDowntime:
     """Measures how long the other cluster has been down while this server kept polling it."""
 
     def __init__(self) -> None:
-        self.lasted: DurationNs = 0
+        self.duration: DurationNs = 0
         self._last: TimeNs | None = None
 
-    def note(self, clock: TimeNs, *, silent: bool) -> None:
+    def record_attempt(self, clock: TimeNs, *, is_peer_down: bool) -> None:
         """Record an attempt that ended at the monotonic time `clock`."""
-        if silent and self._last is not None:
-            self.lasted += min(clock - self._last, LONGEST_ROUND)
+        if is_peer_down and self._last is not None:
+            self.duration += min(clock - self._last, MAX_COUNTED_GAP_NS)
         else:
-            self.lasted = 0
-        self._last = clock if silent else None
+            self.duration = 0
+        self._last = clock if is_peer_down else None
 
 
-def claim(pairing: Pairing, now: TimeNs) -> Stance:
+def status_to_send(pairing: Pairing, now: TimeNs) -> PairingStatus:
     """Return the status to send. A standby that is being promoted claims to be active, so that its peer stops."""
-    status = Stance.of(pairing)
+    status = PairingStatus.of(pairing)
     return status if pairing.asked is None else replace(status, schedules=True, turn=max(now, pairing.turn + 1))
 
 
-def objection(pairing: Pairing, peer: Stance) -> Setback | None:
+def find_mismatch(pairing: Pairing, peer: PairingStatus) -> SyncFailure | None:
     """Return why the responding cluster is not this cluster's peer, or None if it is."""
     if peer.id == pairing.id:
-        return Setback(f"standby-of names this cluster, or one that was restored from the same backup. {_FOLLOW_HINT}")
+        return SyncFailure(
+            f"standby-of names this cluster, or one that was restored from the same backup. {_FOLLOW_HINT}"
+        )
     if pairing.standby and pairing.other not in ("", peer.id):
         text = "the cluster at standby-of is not the one whose jobs this one has, so nothing is copied"
-        return Setback(f"{text}. dkron standby promote --force runs the jobs here; {_FOLLOW_HINT}", not peer.schedules)
-    if not pairing.standby and peer.schedules and not gives_way(pairing, peer):
-        return Setback(f"both clusters schedule, and neither is a copy of the other. {_FOLLOW_HINT}")
+        return SyncFailure(
+            f"{text}. dkron standby promote --force runs the jobs here; {_FOLLOW_HINT}", not peer.schedules
+        )
+    if not pairing.standby and peer.schedules and not must_step_down(pairing, peer):
+        return SyncFailure(f"both clusters schedule, and neither is a copy of the other. {_FOLLOW_HINT}")
     return None
 
 
-def wants_copy(pairing: Pairing, peer: Stance) -> bool:
+def should_copy(pairing: Pairing, peer: PairingStatus) -> bool:
     """Return whether the peer's jobs are authoritative: it is active, or has just stopped for a promotion here."""
     return pairing.standby and (peer.schedules or (pairing.asked is not None and peer.turn > pairing.turn))
 
 
-def answered(pairing: Pairing, response: Bulletin, copied: Copied | None, now: TimeNs) -> Pairing:
+def apply_response(pairing: Pairing, response: SyncResponse, copied: CopyResult | None, now: TimeNs) -> Pairing:
     """Return the pairing record after a valid response. `copied` is None if nothing had to be copied."""
     peer = response.stance
     pairing = replace(pairing, backfilling=response.backfilling)
     if not pairing.standby:
-        return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < NEWS)
+        return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < MIN_TAKEOVER_ALARM_NS)
     if copied is not None:
         pairing = replace(pairing, other=peer.id, copied=response.now, decided=response.decided, **copied._asdict())
         pairing = pairing if response.notified is None else replace(pairing, notified=response.notified)
@@ -101,18 +107,22 @@ def answered(pairing: Pairing, response: Bulletin, copied: Copied | None, now: T
     return _take_over(replace(pairing, other=peer.id, turn=max(pairing.turn, peer.turn)), now)
 
 
-def unanswered(pairing: Pairing, failure: Setback, downtime: DurationNs, after: DurationNs, now: TimeNs) -> Pairing:
+def apply_failure(
+    pairing: Pairing, failure: SyncFailure, downtime: DurationNs, after: DurationNs, now: TimeNs
+) -> Pairing:
     """Return the pairing record after a failed sync. A standby takes over by itself once the peer's `downtime` reaches
     `after`, unless `after` is 0."""
-    if downtime >= GRACE or not failure.silent:
+    if downtime >= PROMOTION_GRACE_NS or not failure.is_peer_down:
         pairing = replace(pairing, backfilling=())
-    if not pairing.standby and failure is UNSET:  # the active cluster needs no standby-of
+    if not pairing.standby and failure is NOT_CONFIGURED:  # the active cluster needs no standby-of
         return replace(pairing, trouble="", unplanned=False)
     promotion = pairing.asked
-    is_promoted = promotion is not None and (downtime >= GRACE if failure.silent else promotion.force)
+    is_promoted = promotion is not None and (
+        downtime >= PROMOTION_GRACE_NS if failure.is_peer_down else promotion.force
+    )
     if is_promoted or (pairing.standby and pairing.other and 0 < after <= downtime):
         return replace(_take_over(pairing, now), unplanned=True, trouble=failure.text)
-    return replace(pairing, trouble=failure.text, asked=promotion if failure.silent else None)
+    return replace(pairing, trouble=failure.text, asked=promotion if failure.is_peer_down else None)
 
 
 def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
@@ -120,7 +130,7 @@ def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
         pairing.id,
         pairing.other,
         since=now,
-        by=BY if pairing.asked is None else pairing.asked.by,
+        by=STANDBY_AUTHOR if pairing.asked is None else pairing.asked.by,
         pending=True,
         turn=max(now, pairing.turn + 1),
         copied=pairing.copied,
@@ -130,16 +140,16 @@ def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
     )
 
 
-def unfit(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
+def find_placement_problems(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
     """Return a warning if some jobs could not run on any of this cluster's nodes."""
-    candidates = Candidates(nodes)
-    running = (job for job in jobs if not (job.disabled or job.shadow or job.external))
+    candidates = CandidateNodes(nodes)
+    running = (job for job in jobs if not (job.disabled or job.shadow or job.is_external))
     unplaceable = sorted(job.name for job in running if not _has_node(candidates, job))
     return [f"no node here has the tags and the executor of {join_names(unplaceable)}"] if unplaceable else []
 
 
-def _has_node(candidates: Candidates, job: Job) -> bool:
+def _has_node(candidates: CandidateNodes, job: Job) -> bool:
     try:
-        return bool(candidates.of(job).alive)
+        return bool(candidates.for_job(job).alive)
     except ValueError:  # a count in its tags is invalid
         return False

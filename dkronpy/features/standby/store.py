@@ -9,29 +9,29 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.job import JobState, Leftovers
-from dkronpy.core.planner.backfills import of_backfill, progress_of
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.job_state import JobState, StandbyResults
+from dkronpy.core.planner.backfills import backfill_progress, is_backfill_in_flight
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
 from dkronpy.features.standby.model import (
-    BY,
-    Bulletin,
-    Cancellation,
-    Deletion,
-    Inquiry,
+    STANDBY_AUTHOR,
+    BackfillCancellation,
+    DeletionMarker,
     Pairing,
+    PairingStatus,
     Promotion,
-    Stance,
-    gives_way,
-    stood_down,
-    with_shared,
+    SyncRequest,
+    SyncResponse,
+    must_step_down,
+    step_down,
+    with_replicated_fields,
 )
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.kinds import AnyKind, Standby
+from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import WriteHooks, Writer, guard
+from dkronpy.storage.catalog.writing import WriteHooks, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
 # ---- The pairing record, which holds this cluster's role.
@@ -43,14 +43,14 @@ def pairing_of(mirror: Mirror) -> Versioned[Pairing] | None:
 
 def is_dormant(mirror: Mirror) -> bool:
     """Return whether this cluster stands by for another one."""
-    return (pairing := pairing_of(mirror)) is not None and pairing.value.dormant
+    return (pairing := pairing_of(mirror)) is not None and pairing.value.is_dormant
 
 
-class Pairings(Writer):
-    async def begin(self, *, standby: bool) -> None:
+class PairingWriter(Writer):
+    async def create(self, *, standby: bool) -> None:
         """Create the record with this role, unless there is one."""
         if pairing_of(self._mirror) is None:
-            await self._update(PAIRING, None, lambda old: old or self._new_pairing(standby, BY))
+            await self._update(PAIRING, None, lambda old: old or self._new_pairing(standby, STANDBY_AUTHOR))
 
     async def follow(self, *, by: str) -> None:
         """Become the standby of whichever cluster responds, and let its jobs replace the local jobs."""
@@ -58,18 +58,18 @@ class Pairings(Writer):
             PAIRING, None, lambda _: self._new_pairing(True, by), lambda _, new: self._audit_role_change(new)
         )
 
-    async def ask(self, promotion: Promotion) -> None:
+    async def request_promotion(self, promotion: Promotion) -> None:
         """Request a takeover, if this cluster stands by."""
         await self._update(
             PAIRING, None, lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old
         )
 
-    async def meet(self, peer: Stance) -> None:
+    async def step_down_if_needed(self, peer: PairingStatus) -> None:
         """Stand by if the other cluster has taken over."""
-        await self.begin(standby=False)
-        while (pairing := pairing_of(self._mirror)) is not None and gives_way(pairing.value, peer):
+        await self.create(standby=False)
+        while (pairing := pairing_of(self._mirror)) is not None and must_step_down(pairing.value, peer):
             jobs = (job.value for job in self._mirror.jobs.values())
-            await self.replace(pairing, stood_down(pairing.value, peer, jobs, self._now()))
+            await self.replace(pairing, step_down(pairing.value, peer, jobs, self._now()))
 
     async def replace(self, old: Versioned[Pairing], new: Pairing) -> bool:
         """Write the record, unless it has changed since it was read. Return whether it is `new` now."""
@@ -77,52 +77,58 @@ class Pairings(Writer):
             return True
         key = self._keys.of(PAIRING)()
         audit = [self._audit_role_change(new)] if new.standby != old.value.standby else []
-        return await self._commit([guard(key, old)], [Put(key, encode(new)), *audit]) is not None
+        return await self._commit([guard_unchanged(key, old)], [Put(key, encode(new)), *audit]) is not None
 
-    async def until(self, condition: Callable[[Pairing], bool]) -> None:
+    async def wait_until(self, condition: Callable[[Pairing], bool]) -> None:
         """Wait until the record, if there is one, meets a condition."""
         while (pairing := pairing_of(self._mirror)) is not None and not condition(pairing.value):
-            await self._mirror.reached(self._mirror.revision + 1)
+            await self._mirror.wait_for_revision(self._mirror.revision + 1)
 
     def _new_pairing(self, standby: bool, by: str) -> Pairing:
         return Pairing(secrets.token_hex(8), standby=standby, since=self._now(), by=by, pending=standby)
 
     def _audit_role_change(self, new: Pairing) -> Put:
         if new.standby:
-            return self._audit(new.by, Action.PAUSED, ObjectKind.SCHEDULING, detail="stands by for the other cluster")
-        return self._audit(new.by, Action.RESUMED, ObjectKind.SCHEDULING, detail="took over from the other cluster")
+            return self._audit(
+                new.by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail="stands by for the other cluster"
+            )
+        return self._audit(
+            new.by, AuditAction.RESUMED, ObjectKind.SCHEDULING, detail="took over from the other cluster"
+        )
 
 
 # ---- What a standby copies.
 
-DELETIONS_KEPT: Final = 90 * DAY
+DELETION_MARKER_RETENTION_NS: Final = 90 * DAY
 """The other cluster may be away for this long and still learn of a deletion."""
 _MAX_PRUNED_MARKERS: Final = 5
 """Each deletion also removes up to this many expired markers."""
 
 
-class DeletionMarks(WriteHooks):
+class DeletionMarkerHooks(WriteHooks):
     """Writes a marker with each deletion of a record that the other cluster would otherwise copy back."""
 
     def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: TimeNs) -> Sequence[Operation]:
-        if kind.life_cycle.standby is not Standby.TWO_WAY or pairing_of(mirror) is None:
+        if kind.life_cycle.standby is not OnStandby.TWO_WAY or pairing_of(mirror) is None:
             return ()
         id, deletion = key.removeprefix(mirror.keys.root), mirror.keys.of(DELETIONS)
         markers = mirror.table(DELETIONS).items()
-        old = [other for other, marker in markers if marker.value.at < now - DELETIONS_KEPT and other != id]
-        marker = Put(deletion(id), encode(Deletion(max(now, record.since))))
+        old = [
+            other for other, marker in markers if marker.value.at < now - DELETION_MARKER_RETENTION_NS and other != id
+        ]
+        marker = Put(deletion(id), encode(DeletionMarker(max(now, record.since))))
         return [marker, *(Delete(deletion(other)) for other in old[:_MAX_PRUNED_MARKERS])]
 
 
-def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
-    return {name: kind for name, kind in keys.kinds.items() if kind.life_cycle.standby is not Standby.NOT_COPIED}
+def replicated_kinds(keys: Keys) -> dict[str, AnyKind]:
+    return {name: kind for name, kind in keys.kinds.items() if kind.life_cycle.standby is not OnStandby.NOT_COPIED}
 
 
-def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:
+def replicated_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:
     """Yield each replicated record with its kind and id. Requests to run a job immediately are not replicated."""
-    for kind in shared_kinds(mirror.keys).values():
+    for kind in replicated_kinds(mirror.keys).values():
         for id, record in mirror.table(kind).items():
-            if kind is not mirror.keys.trigger or record.value.planned:
+            if kind is not mirror.keys.trigger or record.value.is_planned:
                 yield kind, id, record
 
 
@@ -134,13 +140,13 @@ def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:
 # ---- Sync responses.
 
 
-def bulletin(mirror: Mirror, pairing: Pairing, request: Inquiry, now: TimeNs) -> Bulletin:
+def build_sync_response(mirror: Mirror, pairing: Pairing, request: SyncRequest, now: TimeNs) -> SyncResponse:
     keys, after = mirror.keys, request.after
     if after is not None and after > mirror.revision:  # this server lags, or the store was restored
         after = 0
     total, changed = 0, list[tuple[AnyKind, Any, Versioned[Any]]]()
     if after is not None:
-        for entry in shared_records(mirror):
+        for entry in replicated_records(mirror):
             total += 1
             if entry[2].revision > after:
                 changed.append(entry)
@@ -155,8 +161,8 @@ def bulletin(mirror: Mirror, pairing: Pairing, request: Inquiry, now: TimeNs) ->
     cursor = None if mirror.cursor is None else mirror.cursor.value
     stopped = pairing.standby and not pairing.pending
     own_states = pairing.standby == pairing.pending  # the cluster is active, or its leader has yet to stop
-    return Bulletin(
-        Stance.of(pairing),
+    return SyncResponse(
+        PairingStatus.of(pairing),
         stopped=stopped,
         decided=pairing.position(cursor),
         now=now,
@@ -165,7 +171,7 @@ def bulletin(mirror: Mirror, pairing: Pairing, request: Inquiry, now: TimeNs) ->
         whole=after == 0,
         total=total,
         more=more,
-        keys=[relative_key(keys, kind, id) for kind, id, _ in shared_records(mirror)] if request.keys else None,
+        keys=[relative_key(keys, kind, id) for kind, id, _ in replicated_records(mirror)] if request.keys else None,
         notified=cursor.notified if own_states and cursor is not None else pairing.notified,
         leftovers=_leftovers(mirror) if stopped else {},
         backfilling=_backfilling_jobs(mirror) if stopped else (),
@@ -178,22 +184,22 @@ def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:
     if kind is keys.job:
         value = value.storable
     elif kind is keys.state:
-        value = with_shared(JobState(), value)
+        value = with_replicated_fields(JobState(), value)
     elif kind is keys.zone:
         value = value.pinned
     return encode(value).decode()
 
 
-def _leftovers(mirror: Mirror) -> dict[str, Leftovers]:
+def _leftovers(mirror: Mirror) -> dict[str, StandbyResults]:
     return {name: kept for name, state in mirror.states.items() if (kept := state.value.leftovers) is not None}
 
 
 def _backfilling_jobs(mirror: Mirror) -> tuple[str, ...]:
-    return tuple(sorted({execution.job for execution in mirror.in_flight() if of_backfill(execution)}))
+    return tuple(sorted({execution.job for execution in mirror.in_flight() if is_backfill_in_flight(execution)}))
 
 
-def _cancellations(mirror: Mirror) -> Iterator[Cancellation]:
+def _cancellations(mirror: Mirror) -> Iterator[BackfillCancellation]:
     for job, stored in mirror.backfills.items():
         backfill = stored.value
-        if backfill.cancelled and not progress_of(backfill, state_of(mirror, job)).ended:
-            yield Cancellation(job, backfill.since, backfill.cancelled_by)
+        if backfill.cancelled and not backfill_progress(backfill, state_of(mirror, job)).ended:
+            yield BackfillCancellation(job, backfill.since, backfill.cancelled_by)

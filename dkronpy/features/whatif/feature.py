@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dkronpy.api.app import Resource
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.routing import Resource
 from dkronpy.features.feature import Feature
 from dkronpy.features.whatif.api.node_impact import NodeImpactRoutes
 from dkronpy.features.whatif.api.timeline import TimelineRoutes
@@ -13,7 +13,7 @@ from dkronpy.features.whatif.api.whatif import WhatIfRoutes
 
 
 class WhatIfFeature(Feature):
-    def routes(self, context: Context) -> Iterable[Resource]:
+    def routes(self, context: ApiContext) -> Iterable[Resource]:
         yield WhatIfRoutes(context)
         yield TimelineRoutes(context)
         yield NodeImpactRoutes(context)

@@ -7,10 +7,10 @@ from typing import Annotated, Any, Final
 from pydantic import Field
 
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import MAX_ENTRIES, List, Name, Text, Time
+from dkronpy.core.values.fields import MAX_MAP_ENTRIES, List, Name, Text, Time
 
 MAX_ABSENCES: Final = 20
-MAX_BUSIEST: Final = 100
+MAX_BUSIEST_MINUTES: Final = 100
 
 
 class NodesAway(Document, frozen=True, gc=False, omit_defaults=True, rename={"start": "from", "end": "to"}):
@@ -29,7 +29,7 @@ class WhatIfRequest(Document, frozen=True, gc=False, omit_defaults=True, rename=
     """The proposed changes, which all apply together, and the period. The route validates `jobs` and `calendars`."""
 
     jobs: List[Any] = ()
-    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
+    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
     deleted_jobs: List[Name] = ()
     deleted_calendars: List[Name] = ()
     timezone: Text = ""
@@ -37,4 +37,4 @@ class WhatIfRequest(Document, frozen=True, gc=False, omit_defaults=True, rename=
     away: Annotated[List[NodesAway], Field(max_length=MAX_ABSENCES)] = ()
     start: Time = None
     end: Time = None
-    busiest: Annotated[int, Field(ge=0, le=MAX_BUSIEST)] = 3
+    busiest: Annotated[int, Field(ge=0, le=MAX_BUSIEST_MINUTES)] = 3

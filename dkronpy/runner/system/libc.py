@@ -23,7 +23,7 @@ _OPAQUE_WORDS = 64  # room for any of the C library's structures for posix_spawn
 _library: Any = None
 
 
-def memory_file(name: str) -> int:
+def create_memory_file(name: str) -> int:
     """Create a file that exists only in memory, and return its descriptor. Raises OSError."""
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)

@@ -47,7 +47,7 @@ class Mounts:
         }
 
 
-def leads_to(drives: Set[str], path: str) -> bool:
+def touches_drive(drives: Set[str], path: str) -> bool:
     """Return whether resolving an absolute path, with its symbolic links, would access one of these drives."""
     # `os.path.realpath` would access the drive, so the path is resolved one component at a time.
     resolved, parts, links = "", path.split("/")[::-1], 0

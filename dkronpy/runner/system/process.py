@@ -19,12 +19,12 @@ from typing import Final, NamedTuple, TypeVarTuple
 
 from dkronpy.core.model.runs.execution import Usage
 from dkronpy.runner.system import libc
-from dkronpy.runner.system.measured import measured
-from dkronpy.runner.system.rights import as_owner
+from dkronpy.runner.system.capabilities import as_owner
+from dkronpy.runner.system.usage import measure_usage
 
 log = logging.getLogger(__name__)
 
-MARK: Final = "DKRON_RUN"
+MARK_VARIABLE: Final = "DKRON_RUN"
 """The environment variable that marks the processes of an execution. Its value identifies the execution."""
 
 _SIGNALS_TO_RESET: Final = (
@@ -44,7 +44,7 @@ _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
-class Account(NamedTuple):
+class UnixAccount(NamedTuple):
     """The user and groups that a process runs as."""
 
     uid: int
@@ -52,7 +52,7 @@ class Account(NamedTuple):
     groups: list[int]
 
 
-class Process(NamedTuple):
+class ProcessInfo(NamedTuple):
     """A process as shown in /proc. `ticks` is its start time, which distinguishes it from others with the same pid.
     `rss` is in bytes."""
 
@@ -74,12 +74,12 @@ class MainProcess(NamedTuple):
     earliest: int
     latest: int
 
-    def is_(self, process: Process) -> bool:
+    def matches(self, process: ProcessInfo) -> bool:
         """Whether this is the same process, and not a later one with the same pid."""
         return process.pid == self.pid and self.earliest <= process.ticks <= self.latest
 
 
-class Child(NamedTuple):
+class SpawnedChild(NamedTuple):
     """A process started by `spawn`. `pipe` reads its output, and `inode` identifies the pipe."""
 
     main: MainProcess
@@ -92,9 +92,9 @@ def spawn(
     argv: tuple[str, ...],
     env: Mapping[str, str],
     stdin: int,
-    account: Account | None,
+    account: UnixAccount | None,
     as_user: Callable[[], None] | None = None,
-) -> Child:
+) -> SpawnedChild:
     """Start a process in its own session, with standard output and error going to one pipe. With an `account`, the
     process calls `as_user` once it has changed its user. It runs after a fork, so it must take no lock.
 
@@ -114,7 +114,7 @@ def spawn(
             pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, as_user, path, argv, env, stdin, end)
         finally:
             os.close(end)
-        return Child(MainProcess(pid, earliest, _ticks_since_boot()), pipe, os.fstat(pipe).st_ino)
+        return SpawnedChild(MainProcess(pid, earliest, _ticks_since_boot()), pipe, os.fstat(pipe).st_ino)
     except BaseException:
         os.close(pipe)
         raise
@@ -132,7 +132,7 @@ def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int,
 
 
 def _fork(
-    account: Account | None,
+    account: UnixAccount | None,
     as_user: Callable[[], None] | None,
     path: str,
     argv: tuple[str, ...],
@@ -205,10 +205,10 @@ def reap() -> Iterator[tuple[int, int, Usage]]:
             return
         if not pid:
             return
-        yield pid, os.waitstatus_to_exitcode(status), Usage(*measured(used))
+        yield pid, os.waitstatus_to_exitcode(status), Usage(*measure_usage(used))
 
 
-def find(pid: int) -> Process | None:
+def find_process(pid: int) -> ProcessInfo | None:
     """Return the process with this pid, or None. /proc may be mounted so that it hides other users' processes."""
     try:
         file = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
@@ -222,7 +222,7 @@ def find(pid: int) -> Process | None:
         os.close(file)
     # The command's name, in parentheses, may itself contain spaces and parentheses. See proc(5) for the fields.
     fields = text[text.rindex(b")") + 2 :].split()
-    return Process(
+    return ProcessInfo(
         pid=pid,
         parent=int(fields[1]),
         group=int(fields[2]),
@@ -234,21 +234,21 @@ def find(pid: int) -> Process | None:
     )
 
 
-def processes() -> list[Process]:
-    candidates = (find(int(name)) for name in os.listdir("/proc") if name.isdigit())
+def list_processes() -> list[ProcessInfo]:
+    candidates = (find_process(int(name)) for name in os.listdir("/proc") if name.isdigit())
     return [process for process in candidates if process is not None]
 
 
-def family(all_processes: Sequence[Process], main: MainProcess, mark: str = "") -> list[Process]:
+def find_process_tree(all_processes: Sequence[ProcessInfo], main: MainProcess, mark: str = "") -> list[ProcessInfo]:
     """Return the processes of the execution that started with `main`: those in its process group or session or marked
     with `mark`, and all their descendants. The main process comes first.
     """
     # The kernel doesn't reuse the number of a group or session that has members. So if another process has this pid,
     # the group and the session are gone.
     main_pid = main.pid
-    reused = any(process.pid == main_pid and not main.is_(process) for process in all_processes)
-    variable = f"{MARK}={mark}".encode() if mark else b""
-    members: dict[int, Process] = {}
+    reused = any(process.pid == main_pid and not main.matches(process) for process in all_processes)
+    variable = f"{MARK_VARIABLE}={mark}".encode() if mark else b""
+    members: dict[int, ProcessInfo] = {}
     frontier = [
         process
         for process in all_processes
@@ -263,18 +263,18 @@ def family(all_processes: Sequence[Process], main: MainProcess, mark: str = "") 
 
 def find_main_process(mark: str) -> MainProcess | None:
     """Return the oldest live session leader that is marked with `mark`."""
-    variable = f"{MARK}={mark}".encode()
-    leaders = [process for process in processes() if process.alive and process.pid == process.session]
+    variable = f"{MARK_VARIABLE}={mark}".encode()
+    leaders = [process for process in list_processes() if process.alive and process.pid == process.session]
     marked = [process for process in leaders if _has_variable(process.pid, variable)]
     oldest = min(marked, key=lambda process: process.ticks, default=None)
     return None if oldest is None else MainProcess(oldest.pid, oldest.ticks, oldest.ticks)
 
 
-def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
+def signal_process_tree(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
     """Send a signal to every live process of an execution, and return their pids. The main process's group comes first,
     then the others one by one. Stopped processes are resumed, so that they can handle the signal."""
-    members = family(processes(), main, mark)
-    main_exists = bool(members) and main.is_(members[0])
+    members = find_process_tree(list_processes(), main, mark)
+    main_exists = bool(members) and main.matches(members[0])
     if main_exists:
         _send_signal(os.killpg, main.pid, signum)
     alive = [process for process in members if process.alive and process.pid != os.getpid()]
@@ -286,18 +286,18 @@ def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[
     return [process.pid for process in alive]
 
 
-def kill_family(main: MainProcess, mark: str) -> list[int]:
+def kill_process_tree(main: MainProcess, mark: str) -> list[int]:
     """Kill every process of an execution, including those that start meanwhile. Returns their pids."""
     killed: list[int] = []
     for _ in range(3):
-        signalled = signal_family(main, mark, signal.SIGKILL)
+        signalled = signal_process_tree(main, mark, signal.SIGKILL)
         if not signalled:
             break
         killed += signalled
     return killed
 
 
-def reopen_pipe(members: Sequence[Process], inode: int) -> int:
+def reopen_pipe(members: Sequence[ProcessInfo], inode: int) -> int:
     """Open the pipe with this inode for reading, through a process that has it open. Returns -1 if there is none."""
     link_target = f"pipe:[{inode}]"
     for process in members:
@@ -310,14 +310,14 @@ def reopen_pipe(members: Sequence[Process], inode: int) -> int:
     return -1
 
 
-def output_pipe(pid: int) -> int | None:
+def find_output_inode(pid: int) -> int | None:
     """Return the inode of a process's standard output, or None if that is closed or inaccessible."""
     with suppress(*_INACCESSIBLE_ERRORS), as_owner(f"/proc/{pid}"):
         return os.stat(f"/proc/{pid}/fd/1").st_ino
     return None
 
 
-def boot_id() -> str:
+def read_boot_id() -> str:
     """Identify this boot of the machine. Pids and the monotonic clock are only valid within one boot."""
     return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
 
@@ -327,7 +327,7 @@ def _ticks_since_boot() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) * _TICKS_PER_SECOND // 10**9
 
 
-def find_variable(members: Sequence[Process], name: str) -> str | None:
+def find_variable(members: Sequence[ProcessInfo], name: str) -> str | None:
     """Return the value of an environment variable in the first of these processes that started with it."""
     prefix = f"{name}=".encode()
     for member in members:
@@ -364,7 +364,7 @@ def _send_signal(send: Callable[[int, int], None], number: int, signum: signal.S
 Arguments = TypeVarTuple("Arguments")
 
 
-class Readers:
+class PipeWatcher:
     """Calls a callback when its descriptor becomes readable, or the other end is closed."""
 
     def __init__(self) -> None:

@@ -14,33 +14,33 @@ from typing import Final, NamedTuple
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.runner.command import NotStartedError
-from dkronpy.runner.system.process import Account
-from dkronpy.runner.system.rights import may_change_users
-from dkronpy.util.threads import Threads
+from dkronpy.runner.system.capabilities import may_change_users
+from dkronpy.runner.system.process import UnixAccount
+from dkronpy.util.threads import DaemonThreadPool
 
-_LOOKUP_THREADS: Final = Threads("the user database", 100)
+_LOOKUP_THREADS: Final = DaemonThreadPool("the user database", 100)
 _libc: Final = ctypes.CDLL(None)
 
 
-class Login(NamedTuple):
+class JobUser(NamedTuple):
     """The account to which a process changes, if any, and the variables that describe its user."""
 
-    account: Account | None = None
+    account: UnixAccount | None = None
     variables: Mapping[str, str] = {}
 
 
-def needs_login(config: ShellConfig) -> bool:
+def needs_user_lookup(config: ShellConfig) -> bool:
     """Whether a command can only start after `look_up_user`."""
     return bool(config.user or config.clean_env)
 
 
-async def log_in(config: ShellConfig) -> Login:
+async def look_up_user(config: ShellConfig) -> JobUser:
     """Look up the user of a command, for at most the job's timeout. Raises NotStartedError."""
     try:
         async with asyncio.timeout(config.timeout / SECOND or None):
             if config.user:
-                return await _LOOKUP_THREADS.ask(_look_up_su, config.user, config.group)
-            return await _LOOKUP_THREADS.ask(_look_up_self)
+                return await _LOOKUP_THREADS.run_shared(_look_up_su, config.user, config.group)
+            return await _LOOKUP_THREADS.run_shared(_look_up_self)
     except TimeoutError:
         limit = format_duration(config.timeout)
         raise NotStartedError(f"the user database of this node did not answer within {limit}") from None
@@ -48,16 +48,16 @@ async def log_in(config: ShellConfig) -> Login:
         raise NotStartedError(f"can't look up the user: {error.strerror}") from error
 
 
-def _look_up_self() -> Login:
+def _look_up_self() -> JobUser:
     """Return HOME and LOGNAME of the current user, for a job that starts with an empty environment (`clean_env`)."""
     try:
         entry = pwd.getpwuid(os.geteuid())
     except KeyError:  # a container's user may have no entry
-        return Login(None, {"HOME": "/", "LOGNAME": str(os.geteuid())})
-    return Login(None, {"HOME": entry.pw_dir, "LOGNAME": entry.pw_name})
+        return JobUser(None, {"HOME": "/", "LOGNAME": str(os.geteuid())})
+    return JobUser(None, {"HOME": entry.pw_dir, "LOGNAME": entry.pw_name})
 
 
-def _look_up_su(user: str, group: str) -> Login:
+def _look_up_su(user: str, group: str) -> JobUser:
     """Look up the user and group in a job's option `su`. Raises NotStartedError."""
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
@@ -71,16 +71,16 @@ def _look_up_su(user: str, group: str) -> Login:
         raise NotStartedError(f"su: there is no group {group!r} on this node") from None
     variables = {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
     if may_change_users():
-        return Login(Account(entry.pw_uid, gid, groups_of(entry.pw_name, gid)), variables)
+        return JobUser(UnixAccount(entry.pw_uid, gid, list_groups(entry.pw_name, gid)), variables)
     if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
-        return Login(None, variables)
+        return JobUser(None, variables)
     raise NotStartedError(
         f"su: this node can't run jobs as {user!r}: add the drop-in deploy/systemd/job-users.conf to its unit, or run "
         "the agent as root"
     )
 
 
-def groups_of(user: str, gid: int) -> list[int]:
+def list_groups(user: str, gid: int) -> list[int]:
     """Return a user's groups. `os.getgrouplist` would hold the interpreter's lock while it waits, and block all
     threads."""
     count = ctypes.c_int(64)

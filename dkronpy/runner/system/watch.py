@@ -62,7 +62,7 @@ class ProcessWatch:
         else:
             self._timer = self._loop.call_later(0, poll)
 
-    def send(self, number: int) -> None:
+    def send_signal(self, number: int) -> None:
         """Send a signal, unless the process has ended. Raises OSError."""
         with suppress(ProcessLookupError):
             if self._is_pidfd:
@@ -90,7 +90,7 @@ class ProcessWatch:
                 return None
             await asyncio.sleep(backoff.next_delay())
 
-    def failure_code(self) -> int | None:
+    def read_zombie_exit_code(self) -> int | None:
         """Return the exit code or negative signal number of a zombie, on any kernel. /proc shows 0 to a reader without
         permission, so 0 is returned as None, for unknown."""
         try:

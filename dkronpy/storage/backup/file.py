@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Final, Self, TypeAlias
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
-from dkronpy.core.model.runs.figures import JobFigures
-from dkronpy.util.files.kinds import BACKUP, GZIP, kind_of_bytes
+from dkronpy.core.model.runs.statistics import JobStatistics
+from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, kind_of_bytes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-FORMAT: Final = 1
-HEAD: Final = 4096
+FORMAT_VERSION: Final = 1
+MAX_HEADER_BYTES: Final = 4096
 _COPY_HINT: Final = "copy the original again, in binary mode"
 
 
@@ -30,7 +30,7 @@ class BackupError(Exception):
     """The file can't be written, or is not a complete backup. The message says how to fix it."""
 
 
-class Header(msgspec.Struct, frozen=True, tag="backup"):
+class BackupHeader(msgspec.Struct, frozen=True, tag="backup"):
     """The first line: the version that wrote the backup, the time (RFC 3339) and the source."""
 
     format: int
@@ -42,32 +42,32 @@ class Header(msgspec.Struct, frozen=True, tag="backup"):
     """The store's revision to which the values belong."""
 
 
-class Value(msgspec.Struct, frozen=True, tag="value"):
+class BackupValue(msgspec.Struct, frozen=True, tag="value"):
     """A key of the store, without the keyspace, and its value."""
 
     key: str
     value: bytes
 
 
-class Run(msgspec.Struct, frozen=True, tag="execution"):
+class BackupExecution(msgspec.Struct, frozen=True, tag="execution"):
     """An execution in the history."""
 
     execution: Execution
 
 
-class Piece(msgspec.Struct, frozen=True, tag="output"):
+class BackupOutput(msgspec.Struct, frozen=True, tag="output"):
     """A chunk of an execution's output."""
 
     chunk: OutputChunk
 
 
-class Counted(msgspec.Struct, frozen=True, tag="figures"):
+class BackupStatistics(msgspec.Struct, frozen=True, tag="figures"):
     """The statistics of a job."""
 
-    figures: JobFigures
+    figures: JobStatistics
 
 
-class End(msgspec.Struct, frozen=True, tag="end"):
+class BackupTrailer(msgspec.Struct, frozen=True, tag="end"):
     """The last line: the number of lines of each kind, and the SHA-256 (hex) of all bytes before it. `figures` counts
     the lines with statistics."""
 
@@ -78,9 +78,9 @@ class End(msgspec.Struct, frozen=True, tag="end"):
     sha256: str
 
 
-Line: TypeAlias = Header | Value | Run | Piece | Counted | End
+BackupLine: TypeAlias = BackupHeader | BackupValue | BackupExecution | BackupOutput | BackupStatistics | BackupTrailer
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(Line).decode
+_decode: Final = msgspec.json.Decoder(BackupLine).decode
 
 
 class BackupWriter:
@@ -101,7 +101,7 @@ class BackupWriter:
         self._file = gzip.GzipFile(self._path.name, "wb", 6, self._raw)
         return self
 
-    def write(self, line: Line) -> None:
+    def write(self, line: BackupLine) -> None:
         data = _encode(line) + b"\n"
         self._checksum.update(data)
         self._counts[type(line)] += 1
@@ -110,7 +110,7 @@ class BackupWriter:
         except OSError as error:
             raise BackupError(f"can't write {self._temp_path}: {error.strerror}") from error
 
-    def finish(self) -> End:
+    def finish(self) -> BackupTrailer:
         """Write the last line, flush the file to the disk, and move it to its path."""
         end = _build_trailer(self._counts, self._checksum.hexdigest())
         self.write(end)
@@ -128,17 +128,19 @@ class BackupWriter:
         self._temp_path.unlink(missing_ok=True)
 
 
-def _build_trailer(counts: Counter[type], sha256: str) -> End:
-    return End(*(counts[kind] for kind in (Value, Run, Piece, Counted)), sha256=sha256)
+def _build_trailer(counts: Counter[type], sha256: str) -> BackupTrailer:
+    return BackupTrailer(
+        *(counts[kind] for kind in (BackupValue, BackupExecution, BackupOutput, BackupStatistics)), sha256=sha256
+    )
 
 
-def read(path: Path) -> Iterator[Line]:
+def read_backup(path: Path) -> Iterator[BackupLine]:
     """Yield all lines of a backup except the last. The file may be compressed or not. Raises BackupError if it is not a
     backup, is damaged or is incomplete, so the lines can only be trusted once all of them have been read."""
     try:
         with path.open("rb") as file:
-            head = file.peek(HEAD)[:HEAD]
-            content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP) else file
+            head = file.peek(MAX_HEADER_BYTES)[:MAX_HEADER_BYTES]
+            content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP_MAGIC) else file
             yield from _parse_lines(content, path, head)
     except EOFError:
         raise _incomplete_error(path) from None
@@ -148,21 +150,21 @@ def read(path: Path) -> Iterator[Line]:
         raise BackupError(f"can't read {path}: {error.strerror or error}") from error
 
 
-def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Line]:
+def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[BackupLine]:
     checksum = hashlib.sha256()
     counts = Counter[type]()
-    data = file.readline(HEAD).removeprefix(BOM_UTF8)  # limited, because another file may have no line ends
-    if not data.startswith(BACKUP):
+    data = file.readline(MAX_HEADER_BYTES).removeprefix(BOM_UTF8)  # limited, because another file may have no line ends
+    if not data.startswith(BACKUP_PREFIX):
         kind = kind_of_bytes(head, str(path))
         raise BackupError(f"{path} is not a backup{f': it is {kind}' if kind else ''}")
     while data:
         line = _decode(data)
         match line:
-            case Header(format=format_version) if format_version > FORMAT:
+            case BackupHeader(format=format_version) if format_version > FORMAT_VERSION:
                 raise BackupError(
                     f"{path} was written by version {line.version}: restore it with that version or a later one"
                 )
-            case End():
+            case BackupTrailer():
                 if line != _build_trailer(counts, checksum.hexdigest()):
                     raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY_HINT}")
                 if file.read(1):  # this also checks gzip's own checksum

@@ -11,18 +11,25 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.records import LEASE, Pause
+from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Pause
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.backup.file import BackupError, Counted, Piece, Run, Value, read
+from dkronpy.storage.backup.file import (
+    BackupError,
+    BackupExecution,
+    BackupOutput,
+    BackupStatistics,
+    BackupValue,
+    read_backup,
+)
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.kinds import Backup
-from dkronpy.storage.history.contract import AuditQuery, History, Query
-from dkronpy.storage.history.rules import HIGHEST
-from dkronpy.storage.store.contract import MAX_PARTS, Delete, Operation, Put, Store, batches
+from dkronpy.storage.catalog.kinds import OnBackup
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
+from dkronpy.storage.history.rules import MAX_INT64
+from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, Delete, Operation, Put, Store, split_into_commits
 
-AHEAD: Final = 1000
+EPOCH_INCREMENT: Final = 1000
 """The epoch, which counts the changes of leader, is raised by this much. Nodes may have seen newer leaders since the
 backup, and they only obey a higher epoch."""
 _MAX_COMMIT_BYTES: Final = 200_000
@@ -47,7 +54,7 @@ async def restore(
 
     Raises BackupError, StoreError or HistoryError. After the latter two, the target may contain a part of the backup,
     and the next restore needs `overwrite`."""
-    for _ in read(path):  # verify the checksum, which is at the end
+    for _ in read_backup(path):  # verify the checksum, which is at the end
         pass
     await _check_no_leader(store, keys)
     await _make_empty(store, history, keys, overwrite=overwrite)
@@ -55,40 +62,44 @@ async def restore(
     if paused_at is not None:
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
         await store.commit([], [Put(keys.pause(), encode(pause))])
-    last_kinds = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is Backup.RESTORED_LAST}
+    last_kinds = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.RESTORED_LAST}
     first: list[Operation] = []
     last: list[Operation] = []
-    for line in read(path):
-        if isinstance(line, Value) and not _belongs_in_history(line, history, keys):
+    for line in read_backup(path):
+        if isinstance(line, BackupValue) and not _belongs_in_history(line, history, keys):
             put = Put(keys.root + line.key, line.value)
             if put.key == keys.pause() and paused_at is not None:
                 continue
             if put.key == keys.epoch():
                 epoch = keys.epoch.decode(put.value)
-                put = Put(put.key, encode(msgspec.structs.replace(epoch, epoch=epoch.epoch + AHEAD)))
+                put = Put(put.key, encode(msgspec.structs.replace(epoch, epoch=epoch.epoch + EPOCH_INCREMENT)))
             if put.key == keys.zone():  # stop following a host's time zone, because the hosts may be different now
                 put = Put(put.key, encode(keys.zone.decode(put.value).pinned))
             phase = last if keys.split(put.key)[0] in last_kinds else first
             phase.append(put)
-    for part in batches(first, MAX_PARTS, _MAX_COMMIT_BYTES) + batches(last, MAX_PARTS, _MAX_COMMIT_BYTES):
+    for part in split_into_commits(first, MAX_COMMIT_PARTS, _MAX_COMMIT_BYTES) + split_into_commits(
+        last, MAX_COMMIT_PARTS, _MAX_COMMIT_BYTES
+    ):
         await store.commit([], part)
         line_count += len(part)
         progress(line_count)
     return line_count
 
 
-def _belongs_in_history(value: Value, history: History, keys: Keys) -> bool:
+def _belongs_in_history(value: BackupValue, history: History, keys: Keys) -> bool:
     """Return whether a value is an audit event that goes to the history. The store only has room for recent events."""
-    return history.acts is not None and keys.split(keys.root + value.key)[0] == keys.audit_entry.name
+    return history.audit_log is not None and keys.split(keys.root + value.key)[0] == keys.audit_event.name
 
 
 async def _write_audit_events(path: Path, history: History, keys: Keys) -> int:
     """Write the audit events to the history, and return their number."""
-    values = (line for line in read(path) if isinstance(line, Value) and _belongs_in_history(line, history, keys))
-    events = ((keys.split(keys.root + line.key)[1], keys.audit_entry.decode(line.value)) for line in values)
+    values = (
+        line for line in read_backup(path) if isinstance(line, BackupValue) and _belongs_in_history(line, history, keys)
+    )
+    events = ((keys.split(keys.root + line.key)[1], keys.audit_event.decode(line.value)) for line in values)
     line_count = 0
-    while history.acts is not None and (batch := dict(islice(events, _RECORDS_PER_WRITE))):
-        await history.acts.write(batch)
+    while history.audit_log is not None and (batch := dict(islice(events, _RECORDS_PER_WRITE))):
+        await history.audit_log.write(batch)
         line_count += len(batch)
     return line_count
 
@@ -99,7 +110,7 @@ async def _check_no_leader(store: Store, keys: Keys) -> None:
     if before is None:
         return
     lease = keys.lease.decode(before.value)
-    deadline = asyncio.get_running_loop().time() + LEASE
+    deadline = asyncio.get_running_loop().time() + LEASE_TIMEOUT_SECONDS
     while not lease.released and asyncio.get_running_loop().time() < deadline:
         await asyncio.sleep(0.1)
         if await store.get(keys.lease()) != before:
@@ -109,7 +120,7 @@ async def _check_no_leader(store: Store, keys: Keys) -> None:
 async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: bool) -> None:
     """Make sure that store and history are empty. Raises BackupError if they are not, unless `overwrite` is set."""
     has_data = False
-    while entries := (await store.list(keys.root, limit=MAX_PARTS)).entries:
+    while entries := (await store.list(keys.root, limit=MAX_COMMIT_PARTS)).entries:
         has_data = has_data or any(entry.key != keys.lease() for entry in entries)
         if has_data and not overwrite:
             raise BackupError(f"the keyspace {keys.root[:-1]} is not empty: name another one, or use --overwrite")
@@ -119,40 +130,40 @@ async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: 
         if not overwrite:
             raise BackupError("the history is not empty: name another one, or use --overwrite")
 
-    while executions := (await history.query(Query(), limit=1)).executions:
+    while executions := (await history.query(ExecutionQuery(), limit=1)).executions:
         require_overwrite()
-        await history.delete(executions[0].job, until=HIGHEST)
-    while history.acts is not None and await history.acts.newest(AuditQuery(), 1):
+        await history.delete(executions[0].job, until=MAX_INT64)
+    while history.audit_log is not None and await history.audit_log.list_newest(AuditQuery(), 1):
         require_overwrite()
-        await history.acts.prune(_AFTER_ALL_AUDIT_IDS)
-    while statistics := await history.figures(limit=1):
+        await history.audit_log.prune(_AFTER_ALL_AUDIT_IDS)
+    while statistics := await history.list_statistics(limit=1):
         require_overwrite()
-        await history.delete(statistics[0].job, until=HIGHEST)
+        await history.delete(statistics[0].job, until=MAX_INT64)
 
 
 async def _write_history(path: Path, history: History, progress: Callable[[int], None]) -> int:
     executions: list[Execution] = []
     chunks: list[OutputChunk] = []
-    statistics: list[JobFigures] = []
+    statistics: list[JobStatistics] = []
     line_count = size = 0
 
     async def write() -> None:
         nonlocal line_count, size
         await history.write(executions, chunks)
-        await history.write_figures(statistics)
+        await history.write_statistics(statistics)
         line_count += len(executions) + len(chunks) + len(statistics)
         size = 0
         for written in (executions, chunks, statistics):
             written.clear()
 
-    for line in read(path):
+    for line in read_backup(path):
         match line:
-            case Run(execution):
+            case BackupExecution(execution):
                 executions.append(execution)
-            case Piece(chunk):
+            case BackupOutput(chunk):
                 chunks.append(chunk)
                 size += len(chunk.data)
-            case Counted(job_statistics):
+            case BackupStatistics(job_statistics):
                 statistics.append(job_statistics)
             case _:
                 continue

@@ -14,49 +14,58 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Job, JobState, last_of
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, last_finished_execution
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, Trigger
-from dkronpy.core.model.runs.figures import JobFigures
-from dkronpy.core.planner.backfills import progress_of
-from dkronpy.core.planner.timing.exclusions import among, early_fires
-from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.model.runs.statistics import JobStatistics
+from dkronpy.core.planner.backfills import backfill_progress
+from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zones import shared_zone
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.zones import override_default_zone
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
+from dkronpy.storage.backup.file import (
+    FORMAT_VERSION,
+    BackupExecution,
+    BackupHeader,
+    BackupLine,
+    BackupOutput,
+    BackupStatistics,
+    BackupValue,
+)
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.kinds import Backup
-from dkronpy.storage.history.contract import AuditQuery, History, Query
-from dkronpy.storage.store.contract import Compacted, Delete, Event, Put, Store, list_all
+from dkronpy.storage.catalog.kinds import OnBackup
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
+from dkronpy.storage.store.contract import CompactedError, Delete, Put, Store, StoreEvent, list_all
 
-PAGE = 1000
-WHOLE = 1 << 31
+PAGE_ENTRIES = 1000
+UNLIMITED_PAGE_ENTRIES = 1 << 31
 """A page size that lists all keys at once, and so at one revision."""
 _RECORDS_PER_READ = 50
 _OUTPUT_BYTES_PER_LINE = 256_000
 
 
-async def take(
+async def take_backup(
     store: Store,
     history: History,
     keys: Keys,
-    write: Callable[[Line], None],
+    write: Callable[[BackupLine], None],
     *,
     backend: str,
     now: TimeNs,
-    page: int = PAGE,
+    page: int = PAGE_ENTRIES,
     progress: Callable[[int], None],
 ) -> None:
     """Pass the backup line by line to `write`, and the number of lines so far to `progress`. Use
     `UNLIMITED_PAGE_ENTRIES` as `page` if another process writes the store and this process can't watch it. Raises
     StoreError or HistoryError."""
     values, revision = await _read_store(store, keys, page)
-    write(Header(FORMAT, __version__, rfc3339(now), backend, keys.root[:-1], revision))
+    write(BackupHeader(FORMAT_VERSION, __version__, format_rfc3339(now), backend, keys.root[:-1], revision))
     for key, value in values.items():
-        write(Value(key, value))
+        write(BackupValue(key, value))
     lines = len(values) + await _write_audit_events(history, keys, values, write)
     snapshot = _BackupSnapshot.from_values(values, keys)
     for start in range(0, len(snapshot.in_flight), _RECORDS_PER_READ):
@@ -64,10 +73,10 @@ async def take(
         lines += await _write_outputs(history, part, write)
     cursor: str | None = ""
     while cursor is not None:
-        part = await history.query(Query(), limit=_RECORDS_PER_READ, cursor=cursor or None)
+        part = await history.query(ExecutionQuery(), limit=_RECORDS_PER_READ, cursor=cursor or None)
         kept = [execution for execution in part.executions if snapshot.includes(execution)]
         for execution in kept:
-            write(Run(execution))
+            write(BackupExecution(execution))
         with_output = [
             execution.key for execution in kept if execution.output_size and execution.key not in snapshot.in_flight
         ]
@@ -75,47 +84,49 @@ async def take(
         progress(lines)
         cursor = part.cursor
     after = ""
-    while statistics := await history.figures(after=after, limit=_RECORDS_PER_READ):
+    while statistics := await history.list_statistics(after=after, limit=_RECORDS_PER_READ):
         aligned = [
             job_statistics
             for job_statistics in map(snapshot.align_statistics, statistics)
             if job_statistics is not None
         ]
         for job_statistics in aligned:
-            write(Counted(job_statistics))
+            write(BackupStatistics(job_statistics))
         lines += len(aligned)
         progress(lines)
         after = statistics[-1].job
 
 
 async def _write_audit_events(
-    history: History, keys: Keys, values: Collection[str], write: Callable[[Line], None]
+    history: History, keys: Keys, values: Collection[str], write: Callable[[BackupLine], None]
 ) -> int:
     """Write the audit events that have moved to the history as if they were still in the store."""
     lines, query = 0, AuditQuery()
-    while history.acts is not None and (entries := await history.acts.newest(query, PAGE)):
+    while history.audit_log is not None and (entries := await history.audit_log.list_newest(query, PAGE_ENTRIES)):
         for id, audit_event in entries:
-            if (key := keys.audit_entry(id)[len(keys.root) :]) not in values:
-                write(Value(key, encode(audit_event)))
+            if (key := keys.audit_event(id)[len(keys.root) :]) not in values:
+                write(BackupValue(key, encode(audit_event)))
                 lines += 1
         query = AuditQuery(before=entries[-1][0])
     return lines
 
 
-async def _write_outputs(history: History, keys: Sequence[Key], write: Callable[[Line], None]) -> int:
-    tails = await history.outputs(keys, tail=_OUTPUT_BYTES_PER_LINE) if keys else {}
+async def _write_outputs(history: History, keys: Sequence[ExecutionKey], write: Callable[[BackupLine], None]) -> int:
+    tails = await history.read_tails(keys, tail=_OUTPUT_BYTES_PER_LINE) if keys else {}
     lines = 0
     for key, tail in tails.items():
         offset = 0
         while offset < tail.start:
-            part = await history.output(*key, offset=offset, limit=min(_OUTPUT_BYTES_PER_LINE, tail.start - offset))
+            part = await history.read_output(
+                *key, offset=offset, limit=min(_OUTPUT_BYTES_PER_LINE, tail.start - offset)
+            )
             if not part.data or part.start >= tail.start:
                 break
-            write(Piece(OutputChunk(*key, part.start, part.data)))
+            write(BackupOutput(OutputChunk(*key, part.start, part.data)))
             lines += 1
             offset = part.start + len(part.data)
         if tail.data:
-            write(Piece(OutputChunk(*key, tail.start, tail.data)))
+            write(BackupOutput(OutputChunk(*key, tail.start, tail.data)))
             lines += 1
     return lines
 
@@ -126,10 +137,14 @@ async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, by
         try:
             stored, revision = await _read_consistent(store, keys, page)
             break
-        except Compacted:  # listing took longer than the store keeps changes: start again
+        except CompactedError:  # listing took longer than the store keeps changes: start again
             continue
-    omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is Backup.OMITTED}
-    kept = (key for key in sorted(stored) if key not in (keys.backup, keys.moved) and keys.split(key)[0] not in omitted)
+    omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.OMITTED}
+    kept = (
+        key
+        for key in sorted(stored)
+        if key not in (keys.backup_marker, keys.moved_marker) and keys.split(key)[0] not in omitted
+    )
     return {key.removeprefix(keys.root): stored[key] for key in kept}, revision
 
 
@@ -141,15 +156,17 @@ async def _read_consistent(store: Store, keys: Keys, page: int) -> tuple[dict[st
     for entry in await list_all(store, keys.root, after=first.entries[-1].key, page_size=page):
         stored[entry.key] = entry.value
     marker = uuid.uuid4().hex.encode()
-    await store.commit([], [Put(keys.backup, marker)])
+    await store.commit([], [Put(keys.backup_marker, marker)])
     try:
-        return stored, await _apply_until_marker(store.watch(keys.root, first.revision), stored, keys.backup, marker)
+        return stored, await _apply_until_marker(
+            store.watch(keys.root, first.revision), stored, keys.backup_marker, marker
+        )
     finally:
-        await store.commit([], [Delete(keys.backup)])
+        await store.commit([], [Delete(keys.backup_marker)])
 
 
 async def _apply_until_marker(
-    changes: AsyncIterator[Sequence[Event]], stored: dict[str, bytes], key: str, marker: bytes
+    changes: AsyncIterator[Sequence[StoreEvent]], stored: dict[str, bytes], key: str, marker: bytes
 ) -> int:
     """Apply changes to `stored` until `key` is set to `marker`, and return the revision of that change."""
     try:
@@ -175,7 +192,7 @@ class _BackupSnapshot:
     """The record of how far the leader had decided the fires."""
     jobs: Mapping[str, Job]
     states: Mapping[str, JobState]
-    in_flight: Mapping[Key, Execution]
+    in_flight: Mapping[ExecutionKey, Execution]
     backfills: Mapping[str, Backfill]
     groups: frozenset[tuple[str, int]]
     """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
@@ -186,7 +203,7 @@ class _BackupSnapshot:
         cursor, zone = Cursor(1 << 63), None
         jobs: dict[str, Job] = {}
         states: dict[str, JobState] = {}
-        in_flight: dict[Key, Execution] = {}
+        in_flight: dict[ExecutionKey, Execution] = {}
         backfills: dict[str, Backfill] = {}
         groups: set[tuple[str, int]] = set()
         for key, value in values.items():
@@ -207,7 +224,7 @@ class _BackupSnapshot:
                 case "runs":
                     record = keys.run.decode(value)
                     groups.add((name, int(rest)))
-                    in_flight |= {execution.key: execution for execution in record.unpacked()}
+                    in_flight |= {execution.key: execution for execution in record.unpack()}
                 case _:
                     continue
         return cls(cursor, jobs, states, in_flight, backfills, frozenset(groups), zone)
@@ -216,7 +233,7 @@ class _BackupSnapshot:
         """Return whether the execution belongs in the backup, because a restored cluster will not repeat it."""
         stored = self.in_flight.get(execution.key)
         if stored is not None:
-            return stored.state.final
+            return stored.state.is_final
         fire = execution.fire if execution.reported else execution.group  # an external run's group is not its fire
         if not self.groups.isdisjoint({(execution.job, execution.group), (execution.job, fire)}):
             return False
@@ -224,14 +241,14 @@ class _BackupSnapshot:
             return not self._is_backfill_pending(execution)
         return execution.trigger is not Trigger.SCHEDULE or not self._is_undecided(execution.job, fire)
 
-    def align_statistics(self, job_statistics: JobFigures) -> JobFigures | None:
+    def align_statistics(self, job_statistics: JobStatistics) -> JobStatistics | None:
         """Return a job's statistics in a form that a restored cluster can continue, or None if the store's counters
         were reset in between. Counters that are ahead of the store are set back. The distributions of durations and
         delays keep the extra runs, because those runs did happen."""
         state = self.states.get(job_statistics.job)
         if state is None or state.figures.origin != job_statistics.figures.origin:
             return None
-        if job_statistics.figures.age <= state.figures.age:
+        if job_statistics.figures.version <= state.figures.version:
             return job_statistics
         statistics = msgspec.structs.replace(state.figures, recent=b"")
         return msgspec.structs.replace(
@@ -239,7 +256,7 @@ class _BackupSnapshot:
             success=state.success_count,
             failed=state.error_count,
             figures=statistics,
-            last=last_of(state),
+            last=last_finished_execution(state),
         )
 
     def _is_backfill_pending(self, execution: Execution) -> bool:
@@ -247,21 +264,21 @@ class _BackupSnapshot:
         backfill, state = self.backfills.get(execution.job), self.states.get(execution.job, JobState())
         if backfill is None or execution.origin is None or execution.origin.asked != backfill.since:
             return False
-        return execution.fire in backfill.fires[progress_of(backfill, state).started :]
+        return execution.fire in backfill.fires[backfill_progress(backfill, state).started :]
 
     def _is_undecided(self, name: str, fire: TimeNs) -> bool:
         """Return whether the leader still has to decide this fire after the restore."""
         state, job = self.states.get(name), self.jobs.get(name)
-        if state is not None and among(early_fires(state), fire):
+        if state is not None and contains_fire(early_fires(state), fire):
             return False
-        if fire <= self.cursor.after(name):
+        if fire <= self.cursor.decided_until(name):
             decided = state is not None and fire <= state.decided
             # The cursor has passed this fire, but a sweep is a range behind the cursor that is still being caught up.
             in_sweep = ((sweep.start, sweep.job) < (fire, name) and fire <= sweep.to for sweep in self.cursor.sweeps)
             if decided or not any(in_sweep):
                 return False
         try:
-            with shared_zone(self.zone):
-                return job is not None and fire > job.since and next_fire(job, compiled(job), fire - 1) == fire
+            with override_default_zone(self.zone):
+                return job is not None and fire > job.since and next_fire(job, compile_schedule(job), fire - 1) == fire
         except ScheduleError:  # it does not fire after the restore either
             return False

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from typing import NamedTuple
 
-from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.storage.catalog.kinds import DeletedWithLast, LifeCycle, OnDelete
 from dkronpy.storage.catalog.mirror import Mirror
@@ -31,7 +31,7 @@ class Cascade(NamedTuple):
     orphans: list[Orphan]
 
 
-def cascade(
+def plan_cascade(
     mirror: Mirror, name: str, existing: Container[str], rule_of: Callable[[LifeCycle], OnDelete | DeletedWithLast]
 ) -> Cascade:
     """Return what must be deleted with the job or channel `name`. `existing` has the names of all jobs or all channels.
@@ -50,9 +50,11 @@ def cascade(
                 if any(other != name and other in existing for other in names):
                     has_shared_record = True
                 else:
-                    result.orphans.append(Orphan(Guard(kind.key(id), record.revision), *rule.audited(id, record.value)))
+                    result.orphans.append(
+                        Orphan(Guard(kind.key(id), record.revision), *rule.audit_values(id, record.value))
+                    )
     if has_shared_record:
         # If a record's last two owners are deleted at once, each deletion would leave the record to the other owner.
         # Rewriting the marker makes one of the two commits conflict and look again.
-        result.operations.append(Put(mirror.keys.lineage, f"{mirror.revision} {name}".encode()))
+        result.operations.append(Put(mirror.keys.dependency_marker, f"{mirror.revision} {name}".encode()))
     return result

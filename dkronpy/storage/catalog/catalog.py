@@ -11,21 +11,26 @@ from typing import Any, Final
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.catalog.writers.accounts import Roles, Tokens, WebSessions
+from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
-from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
-from dkronpy.storage.catalog.writers.controls import Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions
-from dkronpy.storage.catalog.writers.external_runs import ExternalRuns, Pings
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writers.people import People
-from dkronpy.storage.catalog.writers.receipts import Receipts
-from dkronpy.storage.catalog.writers.requests import Backfills, Links, Requests
-from dkronpy.storage.catalog.writers.secrets import JobSecrets, SealedRecords, Sealing
+from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
+from dkronpy.storage.catalog.writers.controls import (
+    CalendarWriter,
+    ConcurrencyGroupWriter,
+    ControlWriter,
+    ExecutorDescriptionWriter,
+)
+from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter, PingWriter
+from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.requests import BackfillWriter, LeaderRequestWriter, LinkWriter
+from dkronpy.storage.catalog.writers.secrets import EncryptedRecords, JobSecretWriter, SecretCipher
+from dkronpy.storage.catalog.writers.users import UserWriter
 from dkronpy.storage.catalog.writing import WriteHooks
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.store.contract import Store, StoreError
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 _KEY_CHECK_INTERVAL_SECONDS: Final = 10.0
 _USAGE_FLUSH_INTERVAL_SECONDS: Final = 5.0
@@ -44,38 +49,38 @@ class Catalog:
         mirror: Mirror,
         history: History,
         now: Callable[[], TimeNs],
-        cipher: Sealing,
+        cipher: SecretCipher,
         archive: Archive | None = None,
         hooks: Sequence[WriteHooks] = (),
     ) -> None:
         self.mirror = mirror
         self.now = now
         self.feed = OutputFeed()
-        history.listen(self.feed.grew)
+        history.listen(self.feed.notify)
         self.auditor = Auditor(store, mirror, now, archive)
         if archive is not None:
             store = ArchivedStore(store, mirror.keys, archive)
         self.store = store
-        self.sealing = cipher
+        self.cipher = cipher
         self.hooks = hooks
-        self.jobs = Jobs(store, mirror, now, hooks)
-        self.requests = Requests(store, mirror, now)
-        self.receipts = Receipts(store, mirror, now)
-        self.backfills = Backfills(store, mirror, now)
-        self.links = Links(store, mirror, now, self.requests)
-        self.controls = Controls(store, mirror, now)
-        self.zones = ClusterZones(store, mirror, now)
-        self.calendars = Calendars(store, mirror, now)
-        self.groups = ConcurrencyGroups(store, mirror, now)
-        self.secrets = JobSecrets(store, mirror, now, cipher, hooks)
-        self.roles = Roles(store, mirror, now, hooks)
-        self.tokens = Tokens(store, mirror, now)
-        self.sessions = WebSessions(store, mirror, now)
-        self.people = People(store, mirror, now, cipher)
-        self.external_runs = ExternalRuns(store, mirror, now, history, self.feed)
-        self.pings = Pings(store, mirror, now, self.external_runs)
-        self.executors = ExecutorDescriptions(store, mirror, now)
-        self.sealed: list[SealedRecords[Any]] = [self.secrets]
+        self.jobs = JobRecordWriter(store, mirror, now, hooks)
+        self.requests = LeaderRequestWriter(store, mirror, now)
+        self.idempotency_records = IdempotencyRecords(store, mirror, now)
+        self.backfills = BackfillWriter(store, mirror, now)
+        self.links = LinkWriter(store, mirror, now, self.requests)
+        self.controls = ControlWriter(store, mirror, now)
+        self.zones = ClusterZoneWriter(store, mirror, now)
+        self.calendars = CalendarWriter(store, mirror, now)
+        self.groups = ConcurrencyGroupWriter(store, mirror, now)
+        self.secrets = JobSecretWriter(store, mirror, now, cipher, hooks)
+        self.roles = RoleWriter(store, mirror, now, hooks)
+        self.tokens = TokenWriter(store, mirror, now)
+        self.sessions = WebSessionWriter(store, mirror, now)
+        self.users = UserWriter(store, mirror, now, cipher)
+        self.external_runs = ExternalRunWriter(store, mirror, now, history, self.feed)
+        self.pings = PingWriter(store, mirror, now, self.external_runs)
+        self.executors = ExecutorDescriptionWriter(store, mirror, now)
+        self.encrypted_writers: list[EncryptedRecords[Any]] = [self.secrets]
         """The writers of secrets that users enter. Features add their writers, so that key rotation reaches them
         all."""
 
@@ -83,33 +88,33 @@ class Catalog:
         """Do the writes that no request waits for, until the task is cancelled."""
         repeat = functools.partial(run_periodically, wait_first=True, retry_on=StoreError)
         async with asyncio.TaskGroup() as group:
-            needed(group, self.auditor.run(), "the audit entries")
+            start_critical_task(group, self.auditor.run(), "the audit entries")
             # Requests only note their credentials' use in memory, which saves a commit for each request.
             for flush, subject in (
-                (self.sessions.uses.write, "the last use of sessions"),
-                (self.tokens.uses.write, "the last use of tokens"),
-                (self.people.write_visits, "the visit of a person"),
+                (self.sessions.uses.flush, "the last use of sessions"),
+                (self.tokens.uses.flush, "the last use of tokens"),
+                (self.users.flush_visits, "the visit of a person"),
             ):
                 flushing = repeat(flush, _USAGE_FLUSH_INTERVAL_SECONDS, warning=f"{subject} can't be written")
-                needed(group, flushing, subject)
+                start_critical_task(group, flushing, subject)
             warning = "can't delete old idempotency keys yet"
             pruning = repeat(
-                self.receipts.sweep, _IDEMPOTENCY_PRUNE_INTERVAL_SECONDS, only_if=is_leader, warning=warning
+                self.idempotency_records.prune, _IDEMPOTENCY_PRUNE_INTERVAL_SECONDS, only_if=is_leader, warning=warning
             )
-            needed(group, pruning, "the deletion of old idempotency keys")
-            needed(group, self._follow_key_rotation(is_leader), "the encryption with the newest key")
+            start_critical_task(group, pruning, "the deletion of old idempotency keys")
+            start_critical_task(group, self._follow_key_rotation(is_leader), "the encryption with the newest key")
 
-    async def seal_again(self, *, only_private: bool = False) -> None:
+    async def reencrypt(self, *, only_private: bool = False) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed. With `only_private`, do that
         only for secrets that no other server can read. Raises StoreError."""
-        for writer in (*self.sealed, self.people):
-            await writer.seal_again(only_private=only_private)
+        for writer in (*self.encrypted_writers, self.users):
+            await writer.reencrypt(only_private=only_private)
 
     async def _follow_key_rotation(self, is_leader: Callable[[], bool]) -> None:
         await self.mirror.loaded.wait()
         # Only the leader follows a new primary key. Servers that disagree about it would undo each other's work.
         await run_periodically(
-            lambda: self.seal_again(only_private=not is_leader()),
+            lambda: self.reencrypt(only_private=not is_leader()),
             _KEY_CHECK_INTERVAL_SECONDS,
             retry_on=StoreError,
             warning="secrets are still encrypted with an old key",

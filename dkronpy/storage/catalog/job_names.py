@@ -6,13 +6,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from dkronpy.core.model.dependency import ancestors
-from dkronpy.core.model.job import Hash, Job, JobState
-from dkronpy.core.model.names import is_made_from, name_for
+from dkronpy.core.model.dependency import find_ancestors
+from dkronpy.core.model.job import HashMethod, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.names import is_numbered_variant, to_job_name
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.storage.history.rules import deleted
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
+from dkronpy.storage.history.rules import is_deleted_until
 
 # ---- The names that imported jobs had in another scheduler, such as dsari.
 #
@@ -29,26 +30,27 @@ def find_job(mirror: Mirror, name: str) -> Versioned[Job] | None:
     exact = mirror.jobs.get(name)
     if exact is not None or (same_hash_id := mirror.hash_ids.get(name)) is None:
         return exact
-    converted_name = name_for(name)
+    converted_name = to_job_name(name)
     candidates = {
         job
         for job in same_hash_id
-        if is_made_from(job, converted_name) and (converted_name != name or mirror.jobs[job].value.hash is Hash.DSARI)
+        if is_numbered_variant(job, converted_name)
+        and (converted_name != name or mirror.jobs[job].value.hash is HashMethod.DSARI)
     }
     if converted_name in candidates:
         return mirror.jobs[converted_name]
     return mirror.jobs[next(iter(candidates))] if len(candidates) == 1 else None
 
 
-def job_name(mirror: Mirror, name: str) -> str:
+def resolve_job_name(mirror: Mirror, name: str) -> str:
     """Return the name that an imported job has in this cluster, or `name` itself if there is no such job."""
     job = find_job(mirror, name)
     return name if job is None else job.value.name
 
 
-def other_name(mirror: Mirror, name: str, can_see: Callable[[str], bool]) -> str:
+def renamed_job_hint(mirror: Mirror, name: str, can_see: Callable[[str], bool]) -> str:
     """Return a hint with an imported job's new name, or an empty string if the user can't see such a job."""
-    new_name = job_name(mirror, name)
+    new_name = resolve_job_name(mirror, name)
     return (
         f"the job {name!r} is called {new_name!r} here: use that name" if new_name != name and can_see(new_name) else ""
     )
@@ -83,13 +85,13 @@ def state_of(mirror: Mirror, name: str) -> JobState:
 def is_of_deleted_job(mirror: Mirror, execution: Execution) -> bool:
     """Return whether the execution belongs to a deleted job whose name is in use again."""
     until = deleted_until(mirror, execution.job)
-    return until is not None and deleted(execution, until)
+    return until is not None and is_deleted_until(execution, until)
 
 
-def open_runs(mirror: Mirror, name: str) -> Iterator[Execution]:
+def unfinished_executions(mirror: Mirror, name: str) -> Iterator[Execution]:
     """Yield the job's unfinished executions, leaving out executions of a deleted job with the same name."""
     for execution in mirror.executions.get(name, {}).values():
-        if not execution.value.state.final and not is_of_deleted_job(mirror, execution.value):
+        if not execution.value.state.is_final and not is_of_deleted_job(mirror, execution.value):
             yield execution.value
 
 
@@ -108,7 +110,7 @@ class DeletedJobs:
             self._update(name)
         mirror.subscribe(self._on_changes, mirror.keys.job, mirror.keys.state)
 
-    def _on_changes(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             self._update(change.name)
 
@@ -130,4 +132,4 @@ def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
             return job.parents  # this definition may not be stored yet
         return jobs[name].value.parents if name in jobs else ()
 
-    return [jobs[name].value for name in ancestors(job.name, parents) if name in jobs]
+    return [jobs[name].value for name in find_ancestors(job.name, parents) if name in jobs]

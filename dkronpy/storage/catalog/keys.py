@@ -9,58 +9,61 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import AuditEntry
-from dkronpy.core.model.auth.credentials import Link, LinkSecret, PersonRecord, SecretRecord, TokenRecord, WebSession
+from dkronpy.core.model.auth.audit import AuditEvent
+from dkronpy.core.model.auth.credentials import Link, LinkSecret, SecretRecord, TokenRecord, UserRecord, WebSession
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.cluster_zone import ClusterZone
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.records import (
     Backfill,
-    Clear,
+    ClearHistoryRecord,
     ClusterSettings,
     ConcurrencyGroup,
     Cursor,
     Drain,
     Epoch,
+    IdempotencyRecord,
     ImportedRuns,
     KillRecord,
     Lease,
     Pause,
-    Receipt,
     RunRecord,
     TriggerRecord,
 )
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey
-from dkronpy.core.options.options import Description
-from dkronpy.core.planner.timing.clock_correction import corrected_calendar, corrected_pause
+from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.timing.clock_correction import correct_calendar, correct_pause
 from dkronpy.storage.catalog.kinds import (
     AnyKind,
-    Backup,
-    Growth,
-    Labelled,
+    ExecutionKind,
+    LabelledKind,
     LifeCycle,
-    Named,
-    Numbered,
-    OfExecution,
+    NamedKind,
+    NumberedKind,
+    OnBackup,
     OnDelete,
-    Quoted,
-    Single,
-    Standby,
+    OnJoin,
+    OnStandby,
+    QuotedKind,
+    SingletonKind,
 )
 
 Kind = TypeVar("Kind", bound=AnyKind)
 
 encode: Final = msgspec.json.Encoder().encode
 
-LOCAL: Final = LifeCycle(Backup.RESTORED, Growth.MOVED, Standby.NOT_COPIED, OnDelete.UNRELATED, OnDelete.UNRELATED)
+LOCAL_LIFE_CYCLE: Final = LifeCycle(
+    OnBackup.RESTORED, OnJoin.MOVED, OnStandby.NOT_COPIED, OnDelete.UNRELATED, OnDelete.UNRELATED
+)
 """The life cycle of a record about this cluster's own nodes or users, which names no job and no channel."""
-SHARED: Final = replace(LOCAL, standby=Standby.COPIED)
+SHARED_LIFE_CYCLE: Final = replace(LOCAL_LIFE_CYCLE, standby=OnStandby.COPIED)
 """The life cycle of a record that names no job and no channel, and that a standby needs in order to take over."""
-LOCAL_OF_JOB: Final = replace(LOCAL, job=OnDelete.DELETED_LATER)
-SHARED_OF_JOB: Final = replace(SHARED, job=OnDelete.DELETED_LATER)
-CONFIGURATION: Final = replace(SHARED, growth=Growth.PROTECTED)
+LOCAL_JOB_LIFE_CYCLE: Final = replace(LOCAL_LIFE_CYCLE, job=OnDelete.DELETED_LATER)
+SHARED_JOB_LIFE_CYCLE: Final = replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED_LATER)
+CONFIG_LIFE_CYCLE: Final = replace(SHARED_LIFE_CYCLE, growth=OnJoin.PROTECTED)
 """The life cycle of configuration that users have set up for all jobs."""
 
 
@@ -75,62 +78,76 @@ class Keys:
         add = self._add
 
         # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
-        job_life_cycle = replace(SHARED, backup=Backup.RESTORED_LAST, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
-        self.job = add(Named("jobs", Job, job_life_cycle))
-        self.edit = add(Numbered("edits", Edit, replace(LOCAL_OF_JOB, channel=OnDelete.KEPT), mirrored=False))
-        self.state = add(Named("states", JobState, replace(SHARED_OF_JOB, channel=OnDelete.KEPT)))
-        self.run = add(Numbered("runs", RunRecord, LOCAL_OF_JOB))
+        job_life_cycle = replace(
+            SHARED_LIFE_CYCLE, backup=OnBackup.RESTORED_LAST, job=OnDelete.REFUSED, channel=OnDelete.REFUSED
+        )
+        self.job = add(NamedKind("jobs", Job, job_life_cycle))
+        self.edit = add(
+            NumberedKind("edits", Edit, replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT), mirrored=False)
+        )
+        self.state = add(NamedKind("states", JobState, replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)))
+        self.run = add(NumberedKind("runs", RunRecord, LOCAL_JOB_LIFE_CYCLE))
         # A standby only copies the run requests that are planned for a later time.
-        self.trigger = add(Numbered("triggers", TriggerRecord, SHARED_OF_JOB))
-        self.host_report = add(Labelled("hostreports", HostReport, LOCAL_OF_JOB))
-        self.ping = add(Named("pings", PingKey, SHARED_OF_JOB))
-        self.kill = add(OfExecution("kills", KillRecord, LOCAL_OF_JOB))
-        self.clear = add(Named("clears", Clear, LOCAL_OF_JOB))
-        self.imported = add(Named("imported", ImportedRuns, LOCAL_OF_JOB))
-        self.backfill = add(Named("backfills", Backfill, replace(SHARED, job=OnDelete.DELETED)))
-        self.link = add(Labelled("links", Link, SHARED_OF_JOB))
+        self.trigger = add(NumberedKind("triggers", TriggerRecord, SHARED_JOB_LIFE_CYCLE))
+        self.host_report = add(LabelledKind("hostreports", HostReport, LOCAL_JOB_LIFE_CYCLE))
+        self.ping = add(NamedKind("pings", PingKey, SHARED_JOB_LIFE_CYCLE))
+        self.kill = add(ExecutionKind("kills", KillRecord, LOCAL_JOB_LIFE_CYCLE))
+        self.clear = add(NamedKind("clears", ClearHistoryRecord, LOCAL_JOB_LIFE_CYCLE))
+        self.imported = add(NamedKind("imported", ImportedRuns, LOCAL_JOB_LIFE_CYCLE))
+        self.backfill = add(NamedKind("backfills", Backfill, replace(SHARED_LIFE_CYCLE, job=OnDelete.DELETED)))
+        self.link = add(LabelledKind("links", Link, SHARED_JOB_LIFE_CYCLE))
 
-        calendar_life_cycle = replace(CONFIGURATION, job=OnDelete.KEPT)
-        self.calendar = add(Named("calendars", CalendarRecord, calendar_life_cycle, correct_times=corrected_calendar))
-        self.concurrency_group = add(Quoted("groups", ConcurrencyGroup, SHARED))
-        self.cursor = add(Single("cursor", Cursor, replace(LOCAL, backup=Backup.RESTORED_LAST, job=OnDelete.KEPT)))
-        self.pause = add(Single("pause", Pause, SHARED, correct_times=corrected_pause))
-        self.settings = add(Single("settings", ClusterSettings, CONFIGURATION))
-        self.zone = add(Single("timezone", ClusterZone, SHARED))
-        self.secret = add(Named("secrets", SecretRecord, replace(CONFIGURATION, standby=Standby.TWO_WAY)))
+        calendar_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT)
+        self.calendar = add(NamedKind("calendars", CalendarRecord, calendar_life_cycle, correct_times=correct_calendar))
+        self.concurrency_group = add(QuotedKind("groups", ConcurrencyGroup, SHARED_LIFE_CYCLE))
+        self.cursor = add(
+            SingletonKind("cursor", Cursor, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.RESTORED_LAST, job=OnDelete.KEPT))
+        )
+        self.pause = add(SingletonKind("pause", Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
+        self.settings = add(SingletonKind("settings", ClusterSettings, CONFIG_LIFE_CYCLE))
+        self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
+        self.secret = add(NamedKind("secrets", SecretRecord, replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY)))
 
-        self.drain = add(Quoted("drains", Drain, LOCAL))
-        self.node_limits = add(Quoted("limits", Limits, replace(LOCAL, job=OnDelete.KEPT)))
-        self.executor = add(Named("executors", Description, LOCAL))
+        self.drain = add(QuotedKind("drains", Drain, LOCAL_LIFE_CYCLE))
+        self.node_limits = add(QuotedKind("limits", NodeLimits, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT)))
+        self.executor = add(NamedKind("executors", PluginDescription, LOCAL_LIFE_CYCLE))
 
-        self.link_secret = add(Single("linkkey", LinkSecret, SHARED))
+        self.link_secret = add(SingletonKind("linkkey", LinkSecret, SHARED_LIFE_CYCLE))
         # Backups omit sessions, because a restore could revive a session that has been ended since.
-        self.session = add(Named("sessions", WebSession, replace(LOCAL, backup=Backup.OMITTED)))
-        self.person = add(Named("people", PersonRecord, LOCAL))
-        role_life_cycle = replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT)
-        self.role = add(Named("roles", Role, role_life_cycle))
-        self.token = add(Named("tokens", TokenRecord, replace(LOCAL, growth=Growth.PROTECTED)))
-        self.receipt = add(Labelled("receipts", Receipt, replace(LOCAL, job=OnDelete.KEPT), mirrored=False))
-        self.audit_entry = add(Named("activity", AuditEntry, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT)))
+        self.session = add(NamedKind("sessions", WebSession, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED)))
+        self.user = add(NamedKind("people", UserRecord, LOCAL_LIFE_CYCLE))
+        role_life_cycle = replace(
+            CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT
+        )
+        self.role = add(NamedKind("roles", Role, role_life_cycle))
+        self.token = add(NamedKind("tokens", TokenRecord, replace(LOCAL_LIFE_CYCLE, growth=OnJoin.PROTECTED)))
+        self.idempotency_record = add(
+            LabelledKind("receipts", IdempotencyRecord, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT), mirrored=False)
+        )
+        self.audit_event = add(
+            NamedKind("activity", AuditEvent, replace(LOCAL_LIFE_CYCLE, job=OnDelete.KEPT, channel=OnDelete.KEPT))
+        )
 
         for kind in extra_kinds:
             add(kind)
 
-        self.lease = add(Single("lease", Lease, replace(LOCAL, backup=Backup.OMITTED), mirrored=False))
+        self.lease = add(
+            SingletonKind("lease", Lease, replace(LOCAL_LIFE_CYCLE, backup=OnBackup.OMITTED), mirrored=False)
+        )
         # A mirror loads the epoch last, so that it notices a store that was emptied while it loaded.
-        self.epoch = add(Single("leader/epoch", Epoch, LOCAL))
+        self.epoch = add(SingletonKind("leader/epoch", Epoch, LOCAL_LIFE_CYCLE))
 
-        self.lineage = f"{root}lineage"
+        self.dependency_marker = f"{root}lineage"
         """A marker that is rewritten whenever a record begins to depend on a job or channel. It guards deletions."""
-        self.backup = f"{root}backup"
+        self.backup_marker = f"{root}backup"
         """A marker that is set while the store is being listed for a backup."""
-        self.moved = f"{root}moved"
+        self.moved_marker = f"{root}moved"
         """A marker that is set and deleted by the last commits to SQLite, when the store moves to etcd."""
 
     def _add(self, kind: Kind) -> Kind:
         if kind.name in self.kinds:
             raise ValueError(f"two kinds of records are called {kind.name!r}")
-        self.kinds[kind.name] = kind.under(self.root)
+        self.kinds[kind.name] = kind.bind(self.root)
         return self.of(kind)
 
     def of(self, kind: Kind) -> Kind:

@@ -14,8 +14,8 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import ObjectKind
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.auth.audit import ObjectKind
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.units import TimeNs
@@ -23,7 +23,7 @@ from dkronpy.core.values.units import TimeNs
 # ---- The life cycle of a record.
 
 
-class Backup(enum.Enum):
+class OnBackup(enum.Enum):
     """What a backup and a restore do with a record."""
 
     RESTORED = enum.auto()
@@ -32,7 +32,7 @@ class Backup(enum.Enum):
     OMITTED = enum.auto()
 
 
-class Growth(enum.Enum):
+class OnJoin(enum.Enum):
     """What happens to a record when one server joins another, and each has its own embedded store. The server that is
     joined moves all its records to etcd. The joining server discards its store, unless that has protected records."""
 
@@ -41,7 +41,7 @@ class Growth(enum.Enum):
     """The record is moved like any other, but a joining server that has such a record refuses to discard its store."""
 
 
-class Standby(enum.Enum):
+class OnStandby(enum.Enum):
     """Whether a standby cluster, which is ready to take over, copies a record from the active cluster."""
 
     NOT_COPIED = enum.auto()
@@ -73,16 +73,16 @@ class DeletedWithLast:
     event."""
 
     names: Callable[[Any], Sequence[str]]
-    audited: Callable[[str, Any], tuple[ObjectKind, str, FieldValues]]
+    audit_values: Callable[[str, Any], tuple[ObjectKind, str, FieldValues]]
 
 
 @dataclass(frozen=True)
 class LifeCycle:
     """The policies that each kind of record must choose. There are no defaults, so that no policy can be overlooked."""
 
-    backup: Backup
-    growth: Growth
-    standby: Standby
+    backup: OnBackup
+    growth: OnJoin
+    standby: OnStandby
     job: OnDelete | DeletedWithLast
     channel: OnDelete | DeletedWithLast
 
@@ -121,7 +121,7 @@ class RecordKind(ABC, Generic[Id, Record]):
         assert self._root is not None, "a key needs a keyspace: take the kind from `Keys.of`"
         return self._root + self._relative_path
 
-    def under(self, root: str) -> Self:
+    def bind(self, root: str) -> Self:
         """Return a copy of this kind that is bound to the keyspace whose keys begin with `root`."""
         kind = copy.copy(self)
         kind._root = root
@@ -136,7 +136,7 @@ class RecordKind(ABC, Generic[Id, Record]):
         """Return what identifies a record, from the second and the third part of its key."""
 
 
-class Single(RecordKind[None, Record]):
+class SingletonKind(RecordKind[None, Record]):
     """A kind with only one record, whose key is `KIND`."""
 
     def __call__(self) -> str:
@@ -149,7 +149,7 @@ class Single(RecordKind[None, Record]):
         return None
 
 
-class Named(RecordKind[str, Record]):
+class NamedKind(RecordKind[str, Record]):
     """A kind with keys of the form `KIND/NAME`, for validated names that need no escaping."""
 
     def __call__(self, name: str) -> str:
@@ -162,7 +162,7 @@ class Named(RecordKind[str, Record]):
         return name
 
 
-class Quoted(Named[Record]):
+class QuotedKind(NamedKind[Record]):
     """A kind with keys of the form `KIND/NAME`, for names with any characters: nodes, paths, concurrency groups."""
 
     def __call__(self, name: str) -> str:
@@ -172,7 +172,7 @@ class Quoted(Named[Record]):
         return unquote(name)
 
 
-class Numbered(RecordKind[tuple[str, int], Record]):
+class NumberedKind(RecordKind[tuple[str, int], Record]):
     """A kind with keys of the form `KIND/JOB/NUMBER`. The number has 20 digits, so that keys sort by it."""
 
     def __call__(self, job: str, number: int) -> str:
@@ -189,7 +189,7 @@ class Numbered(RecordKind[tuple[str, int], Record]):
         return name, int(rest)
 
 
-class Labelled(RecordKind[tuple[str, str], Record]):
+class LabelledKind(RecordKind[tuple[str, str], Record]):
     """A kind with keys of the form `KIND/JOB/LABEL`. Idempotency records have their caller instead of a job."""
 
     def __call__(self, job: str, label: str) -> str:
@@ -206,17 +206,17 @@ class Labelled(RecordKind[tuple[str, str], Record]):
         return name, rest
 
 
-class OfExecution(RecordKind[Key, Record]):
+class ExecutionKind(RecordKind[ExecutionKey, Record]):
     """A kind with keys of the form `KIND/JOB/EXECUTION`."""
 
-    def __call__(self, execution: Key) -> str:
+    def __call__(self, execution: ExecutionKey) -> str:
         job, group, attempt, node = execution
         return f"{self._path}/{job}/{execution_id(group, attempt, node)}"
 
-    def key(self, id: Key) -> str:
+    def key(self, id: ExecutionKey) -> str:
         return self(id)
 
-    def id(self, name: str, rest: str) -> Key:
+    def id(self, name: str, rest: str) -> ExecutionKey:
         group, attempt, node = parse_execution_id(rest)
         return name, group, attempt, node
 

@@ -15,18 +15,25 @@ import msgspec
 from dkronpy.core.model.auth.credentials import Link, LinkSecret
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
-from dkronpy.core.model.references import Reference, references
+from dkronpy.core.model.references import Reference, find_references
 from dkronpy.core.model.runs.execution import Execution, execution_id
 from dkronpy.core.options import executors
-from dkronpy.core.schedule.zones import share_zone
+from dkronpy.core.schedule.zones import set_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.store.contract import Compacted, Entry, Event, Store, Unavailable, list_pages
+from dkronpy.storage.store.contract import (
+    CompactedError,
+    Store,
+    StoreEntry,
+    StoreEvent,
+    StoreUnavailableError,
+    list_pages,
+)
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
@@ -38,7 +45,7 @@ _NO_JOB: Final = Job(name="")
 _RECORDS_PER_LOAD_STEP = 5000
 """The first load processes this many records before other tasks get a turn."""
 
-EMPTY: Final = (
+EMPTY_STORE_MESSAGE: Final = (
     "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
     "cluster"
 )
@@ -51,7 +58,7 @@ class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
     revision: int
 
 
-class Change(msgspec.Struct, frozen=True):
+class RecordChange(msgspec.Struct, frozen=True):
     """A change of a record. `kind`, `name` and `key` are the three parts of the record's key, such as "triggers", a job
     name and a run id. Parts that the key lacks are empty. `old` and `new` are the values, or None if the record is
     absent."""
@@ -63,10 +70,10 @@ class Change(msgspec.Struct, frozen=True):
     new: Any
 
 
-Listener = Callable[[Sequence[Change]], None]
+Listener = Callable[[Sequence[RecordChange]], None]
 
 
-class ForeignValue(Exception):
+class ForeignValueError(Exception):
     """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
 
 
@@ -74,7 +81,7 @@ def _decode_record(kind: RecordKind[Any, Record], key: str, value: bytes) -> Rec
     try:
         return kind.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ForeignValue(
+        raise ForeignValueError(
             f"{key} in the store is not dkronpy's ({error}): if a Dkron 1 keeps its keys there, choose another keyspace"
         ) from error
 
@@ -108,18 +115,18 @@ class Mirror:
         self.secrets = self.table(keys.secret)
         self.sessions = self.table(keys.session)
         """The sessions of users, including expired sessions."""
-        self.people = self.table(keys.person)
+        self.users = self.table(keys.user)
         self.roles = self.table(keys.role)
         """The roles that are not built in."""
         self.tokens = self.table(keys.token)
         """The API tokens, including expired and revoked tokens."""
         self.executors = self.table(keys.executor)
         """The descriptions of the executors that plug-ins on the nodes provide."""
-        self.activity = self.table(keys.audit_entry)
+        self.audit_events = self.table(keys.audit_event)
         """The recent audit events by id. The ids sort by time."""
 
         # Derived from the records above.
-        self.executions: dict[str, dict[Key, Versioned[Execution]]] = {}
+        self.executions: dict[str, dict[ExecutionKey, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
         self.dependents: dict[str, set[str]] = {}
         """The names of each job's dependent jobs."""
@@ -137,15 +144,15 @@ class Mirror:
         """Signed links, by job and id."""
 
         self.revision = 0
-        self.deleted: TimeNs = 0
+        self.last_job_deletion: TimeNs = 0
         """The time of the newest deletion of a job that the watch has shown."""
         self.loaded = asyncio.Event()
         self.healthy = False
         """Whether the watch is connected. If so, the mirror lags behind the store only by the watch's delay; if not, it
         is as old as `last_change`."""
-        self.gaps = 0
+        self.reload_count = 0
         """The number of full reloads after an interrupted watch. Each time, listeners may have missed edits of jobs."""
-        self.rollback: rollback.Rollback | None = None
+        self.rollback: rollback.StoreRollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
         self._renumbered = False
@@ -165,7 +172,7 @@ class Mirror:
         return self._tables[kind.name].get(id)
 
     @property
-    def node_limits(self) -> dict[str, Limits]:
+    def node_limits(self) -> dict[str, NodeLimits]:
         """The restrictions on what each node may run, by node name. Unrestricted nodes are left out."""
         return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
 
@@ -199,9 +206,9 @@ class Mirror:
         """A message for users that says why the mirror may be out of date, or None if it is current."""
         if self.healthy:
             return None
-        return EMPTY if self._emptied else "the store can't be read"
+        return EMPTY_STORE_MESSAGE if self._emptied else "the store can't be read"
 
-    async def without(self, kind: RecordKind[Id, Record], id: Id) -> None:
+    async def wait_until_absent(self, kind: RecordKind[Id, Record], id: Id) -> None:
         """Wait until a record is absent, for example a request that the leader deletes once it is carried out."""
         gone = asyncio.Event()
         unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set(), kind)
@@ -215,7 +222,7 @@ class Mirror:
         """Yield every execution that has not ended."""
         for runs in self.executions.values():
             for execution in runs.values():
-                if not execution.value.state.final:
+                if not execution.value.state.is_final:
                     yield execution.value
 
     def subscribe(self, listener: Listener, *kinds: AnyKind) -> Callable[[], None]:
@@ -225,7 +232,7 @@ class Mirror:
         self._listeners.append(entry)
         return lambda: self._listeners.remove(entry)
 
-    async def reached(self, revision: int) -> None:
+    async def wait_for_revision(self, revision: int) -> None:
         """Wait until the mirror shows everything committed up to `revision`."""
         if self.revision >= revision:
             return
@@ -261,9 +268,9 @@ class Mirror:
                 await self._load()
                 backoff.reset()
                 await self._follow()
-            except Compacted as error:
+            except CompactedError as error:
                 log.warning("loading everything from the store again: %s", error)
-            except Unavailable as error:
+            except StoreUnavailableError as error:
                 self.healthy = False
                 delay = backoff.next_delay()
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
@@ -282,38 +289,38 @@ class Mirror:
             try:
                 async for events in self._store.watch(self.keys.root, self.revision):
                     if epoch in {event.key for event in events if event.value is None}:
-                        raise Compacted("the store was emptied")
+                        raise CompactedError("the store was emptied")
                     self._apply(events)
                 return
-            except Compacted:
+            except CompactedError:
                 if not self._renumbered:
                     raise
 
     async def _load(self) -> None:
-        entries: list[Entry] = []
+        entries: list[StoreEntry] = []
         first_revision: int | None = None
         for kind in self._tables:
             async for page in list_pages(self._store, self.keys.root + kind, page_size=5000):
                 first_revision = page.revision if first_revision is None else first_revision
                 entries.extend(page.entries)
-        events = [Event(entry.key, entry.value, entry.revision) for entry in entries]
+        events = [StoreEvent(entry.key, entry.value, entry.revision) for entry in entries]
         if self.loaded.is_set():
             entries_by_key = {entry.key: entry for entry in entries}
             emptied = self.epoch is not None and self.keys.epoch() not in entries_by_key
             if emptied and not self._emptied:
-                log.error("%s", EMPTY)
+                log.error("%s", EMPTY_STORE_MESSAGE)
             self._emptied = emptied
             if emptied:
-                raise Unavailable(EMPTY)
+                raise StoreUnavailableError(EMPTY_STORE_MESSAGE)
             self._detect_rollback(entries_by_key)
-            self.gaps += 1
+            self.reload_count += 1
             gone = [
                 key
                 for name, table in self._tables.items()
                 for key in map(self.keys.kinds[name].key, table)
                 if key not in entries_by_key
             ]
-            self._apply([*(Event(key, None, first_revision or 0) for key in gone), *events])
+            self._apply([*(StoreEvent(key, None, first_revision or 0) for key in gone), *events])
         else:  # The mirror has no readers yet. Other tasks get turns, so that the process can still be stopped.
             for start in range(0, len(events), _RECORDS_PER_LOAD_STEP):
                 self._apply(events[start : start + _RECORDS_PER_LOAD_STEP])
@@ -324,12 +331,14 @@ class Mirror:
         self._wake_waiters()
         self.loaded.set()
 
-    def _detect_rollback(self, entries: Mapping[str, Entry]) -> None:
+    def _detect_rollback(self, entries: Mapping[str, StoreEntry]) -> None:
         """Remember what the store has lost, if it was restored to an older state."""
         if self.cursor is None:
             return
         keys = self.keys
-        current: dict[str, rollback.Current] = {keys.run(*id): run.value for id, run in self.run_records.items()}
+        current: dict[str, rollback.RecoverableRecord] = {
+            keys.run(*id): run.value for id, run in self.run_records.items()
+        }
         current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
         for name, backfill in self.backfills.items():
             state, known = entries.get(keys.state(name)), self.states.get(name)
@@ -340,11 +349,11 @@ class Mirror:
                     current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
         entry = entries.get(keys.cursor())
         cursor = None if entry is None else _decode_record(keys.cursor, entry.key, entry.value)
-        lost = rollback.compare(keys, self.cursor.value, cursor, current, entries, self.last_change)
+        lost = rollback.detect_rollback(keys, self.cursor.value, cursor, current, entries, self.last_change)
         self.rollback = lost or self.rollback
 
-    def _apply(self, events: Sequence[Event]) -> None:
-        changes: list[Change] = []
+    def _apply(self, events: Sequence[StoreEvent]) -> None:
+        changes: list[RecordChange] = []
         for event in events:
             changes += self._apply_event(event)
         if events:
@@ -367,7 +376,7 @@ class Mirror:
                 if not future.done():
                     future.set_result(None)
 
-    def _apply_event(self, event: Event) -> Sequence[Change]:
+    def _apply_event(self, event: StoreEvent) -> Sequence[RecordChange]:
         kind_name, name, rest = self.keys.split(event.key)
         kind: AnyKind | None = self.keys.kinds.get(kind_name)
         if kind is None:
@@ -375,8 +384,8 @@ class Mirror:
         record: Any = None if event.value is None else _decode_record(kind, event.key, event.value)
         if not kind.mirrored:  # only passed on to the listeners
             if kind is self.keys.edit and record is not None and record.job is None:
-                self.deleted = max(self.deleted, record.since)
-            return () if record is None else (Change(kind_name, name, rest, None, record),)
+                self.last_job_deletion = max(self.last_job_deletion, record.since)
+            return () if record is None else (RecordChange(kind_name, name, rest, None, record),)
         new = None if record is None else Versioned(record, event.revision)
         old = _replace(self._tables[kind_name], kind.id(name, rest), new)
         before = None if old is None else old.value
@@ -394,23 +403,23 @@ class Mirror:
                 if not self.links[name]:
                     del self.links[name]
             case "executors":
-                executors.share(name, record)
+                executors.register_from_cluster(name, record)
             case "timezone":
-                share_zone(record)
+                set_default_zone(record)
             case _:
                 pass
         # The values count, too: after the store was restored, a revision may come again with another value.
-        return () if old == new else (Change(kind_name, name, rest, before, record),)
+        return () if old == new else (RecordChange(kind_name, name, rest, before, record),)
 
     def _set_executions(
         self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
-    ) -> list[Change]:
+    ) -> list[RecordChange]:
         """Replace the executions of one run. Return a change for each execution that differs."""
         executions = self.executions.setdefault(job, {})
-        old: dict[Key, Execution] = {}
+        old: dict[ExecutionKey, Execution] = {}
         if before is not None:
             old = {(key := execution.key): executions.pop(key).value for execution in before.value.executions}
-        new = {} if after is None else {execution.key: execution for execution in after.value.unpacked()}
+        new = {} if after is None else {execution.key: execution for execution in after.value.unpack()}
         if after is not None:
             for key, execution in new.items():
                 executions[key] = Versioned(execution, after.revision)
@@ -418,7 +427,7 @@ class Mirror:
             del self.executions[job]
         pairs = [(key, old.get(key), new.get(key)) for key in {**old, **new}]
         kind = self.keys.run.name
-        return [Change(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
+        return [RecordChange(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
 
     def _index_job(self, name: str, old: Job, new: Job) -> None:
         """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
@@ -429,7 +438,7 @@ class Mirror:
             _update_index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
         if old.processors or new.processors:
             _update_index(self.processors, name, {*old.processors}, {*new.processors})
-        _update_index(self.references, name, set() if old is _NO_JOB else references(old), references(new))
+        _update_index(self.references, name, set() if old is _NO_JOB else find_references(old), find_references(new))
 
 
 def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:

@@ -6,22 +6,22 @@ import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 
 
 class OutputFeed:
     """The task that stores output calls `notify`, and tasks that read output use `follow`."""
 
     def __init__(self) -> None:
-        self._followers: dict[Key, set[asyncio.Event]] = {}
+        self._followers: dict[ExecutionKey, set[asyncio.Event]] = {}
 
-    def grew(self, key: Key) -> None:
+    def notify(self, key: ExecutionKey) -> None:
         """Report that more output of the execution is stored, or that it has ended."""
         for event in self._followers.get(key, ()):
             event.set()
 
     @contextmanager
-    def follow(self, key: Key) -> Generator[asyncio.Event]:
+    def follow(self, key: ExecutionKey) -> Generator[asyncio.Event]:
         """Yield an event that is set whenever the execution's output grows. Clear it before each read."""
         event = asyncio.Event()
         followers = self._followers.setdefault(key, set())

@@ -8,37 +8,37 @@ from typing import TypeAlias
 
 import msgspec
 
-from dkronpy.core.model.job import JobState
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.store.contract import Entry
+from dkronpy.storage.store.contract import StoreEntry
 
-Current: TypeAlias = RunRecord | TriggerRecord | Backfill | JobState
+RecoverableRecord: TypeAlias = RunRecord | TriggerRecord | Backfill | JobState
 """A record that is written back after a restore. Of a job's state, only the progress of its backfill is written
 back."""
 
 
-class Rollback(msgspec.Struct, frozen=True):
+class StoreRollback(msgspec.Struct, frozen=True):
     """Records that this server still has and the store has lost. The next leader writes them back."""
 
     cursor: Cursor
-    current: Mapping[str, Current]
+    current: Mapping[str, RecoverableRecord]
     """Records to write back, by key."""
     finished: tuple[str, ...]
     """Keys of runs and triggers that the store has again although they are finished."""
-    stored: int
+    stored_commit: int
     """The commit counter in the store's cursor. If it changes, another server has led, and this result is obsolete."""
 
 
-def compare(
+def detect_rollback(
     keys: Keys,
     mirrored_cursor: Cursor,
     stored_cursor: Cursor | None,
-    current: Mapping[str, Current],
-    entries: Mapping[str, Entry],
+    current: Mapping[str, RecoverableRecord],
+    entries: Mapping[str, StoreEntry],
     last_change: TimeNs,
-) -> Rollback | None:
+) -> StoreRollback | None:
     """Return what the store has lost, or None. `mirrored_cursor` and `current` come from memory, `stored_cursor` and
     `entries` from the store.
 
@@ -55,4 +55,4 @@ def compare(
         since = int(number) if kind == keys.run.name else keys.trigger.decode(entry.value).since
         if since <= max(mirrored_cursor.time, last_change):
             finished.append(key)
-    return Rollback(mirrored_cursor, current, tuple(finished), commit)
+    return StoreRollback(mirrored_cursor, current, tuple(finished), commit)

@@ -13,16 +13,26 @@ from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeAlias, T
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.records import ConcurrencyGroup, Deed, Receipt
-from dkronpy.core.values.differences import FieldValues, differences
+from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEvent, ObjectKind, changed_fields
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import ConcurrencyGroup, IdempotencyRecord, IdempotentRequest
+from dkronpy.core.values.differences import FieldValues, diff_for_audit
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.cascade import Cascade, Orphan
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.catalog.mirror import EMPTY, Mirror, Versioned
-from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, Operation, Put, Store, Unavailable
+from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
+from dkronpy.storage.store.contract import (
+    MAX_COMMIT_PARTS,
+    Delete,
+    Guard,
+    Operation,
+    Put,
+    Store,
+    StoreConflictError,
+    StoreUnavailableError,
+)
 
 # ---- Errors.
 
@@ -35,12 +45,12 @@ class JobError(Exception):
         self.field = field
 
 
-class JobNotFound(JobError):
+class JobNotFoundError(JobError):
     def __init__(self, name: str) -> None:
         super().__init__("name", f"there is no job {name!r}")
 
 
-class RunsHere(JobError):
+class NotExternalError(JobError):
     """An external run was reported for a job that the cluster's own nodes run."""
 
     def __init__(self, name: str, executor: str) -> None:
@@ -49,49 +59,51 @@ class RunsHere(JobError):
         )
 
 
-class CannotStart(JobError):
+class CannotStartError(JobError):
     """No node runs the job, so it can't be started."""
 
 
 def check_startable(job: Job) -> None:
     """Raise CannotStartError for an external job, or for a shadow job, which only records when it would have run."""
     name = job.name
-    if job.external:
-        raise CannotStart("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
+    if job.is_external:
+        raise CannotStartError(
+            "executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there"
+        )
     if job.shadow:
         fix = f"move it here from its old scheduler (dkron take {name}), or set shadow to false"
-        raise CannotStart("shadow", f"job {name!r} is a shadow, which starts nothing: {fix}")
+        raise CannotStartError("shadow", f"job {name!r} is a shadow, which starts nothing: {fix}")
 
 
-class WrongSide(JobError):
+class WrongSchedulerError(JobError):
     """The job is being migrated, and the request doesn't fit the scheduler that currently runs it."""
 
 
-class NotBroken(JobError):
+class NotBrokenError(JobError):
     """The job has no failure that somebody could acknowledge."""
 
 
-class ParentNotFound(JobError):
+class ParentNotFoundError(JobError):
     """The named parent does not exist."""
 
 
-class HasDependents(JobError):
+class HasDependentsError(JobError):
     """A record can't be deleted because other records refer to it, such as a parent job or a calendar in use."""
 
 
-class NameTaken(JobError):
+class RecordExistsError(JobError):
     """There is another object of this name, which can't be replaced."""
 
 
-class EditConflict(JobError):
+class EditConflictError(JobError):
     """The job is not at the revision that the caller expects."""
 
 
-class AlreadyDone(JobError):
+class AlreadyDoneError(JobError):
     """Another request with the same Idempotency-Key has been carried out."""
 
 
-class Owned(JobError):
+class OwnedByDirectoryError(JobError):
     """A job or concurrency group was loaded from the directory `source`, and must be changed there. `command` is the
     command that detaches it from the directory."""
 
@@ -108,7 +120,7 @@ class Owned(JobError):
         return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --take")
 
 
-def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
+def is_owned_by_directory(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
     """Return whether a job or group comes from another directory than `source` and is not being taken over."""
     return record.source not in ("", source) and not take
 
@@ -118,9 +130,9 @@ def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
 Id = TypeVar("Id")
 Record = TypeVar("Record")
 New = TypeVar("New")
-Commit: TypeAlias = Callable[[Sequence[Guard], Sequence[Operation]], Awaitable[int | None]]
+CommitFunction: TypeAlias = Callable[[Sequence[Guard], Sequence[Operation]], Awaitable[int | None]]
 
-ORIGIN: Final = ContextVar("origin", default="")
+REQUEST_ORIGIN: Final = ContextVar("origin", default="")
 """The address from which the current request came."""
 
 
@@ -131,7 +143,7 @@ class KeyedRequest(NamedTuple):
     digest: str
 
 
-KEYED: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
+CURRENT_KEYED_REQUEST: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
 """The current request, if it has an Idempotency-Key."""
 
 
@@ -160,7 +172,7 @@ class Writer:
 
     def _require_job(self, name: str) -> Versioned[Job]:
         if (job := self._mirror.jobs.get(name)) is None:
-            raise JobNotFound(name)
+            raise JobNotFoundError(name)
         return job
 
     async def _update(
@@ -169,7 +181,7 @@ class Writer:
         id: Id,
         make: Callable[[Record | None], New],
         audit: Callable[[Record | None, New], Put] | None = None,
-        commit: Commit | None = None,
+        commit: CommitFunction | None = None,
     ) -> tuple[Record | None, New]:
         """Replace a record by `make(old)`, and return the old and the new value. None stands for an absent record.
 
@@ -181,7 +193,7 @@ class Writer:
             old = None if current is None else current.value
             new = make(old)
             if new == old:
-                if await self._confirm(key, current):
+                if await self._confirm_unchanged(key, current):
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
@@ -190,7 +202,7 @@ class Writer:
                     operations += hooks.with_deletion(self._mirror, kind, key, old, self._now())
             if audit is not None:
                 operations.append(audit(old, new))
-            if await (commit or self._commit)([guard(key, current)], operations) is not None:
+            if await (commit or self._commit)([guard_unchanged(key, current)], operations) is not None:
                 return old, new
 
     async def _commit_deletion(
@@ -204,12 +216,14 @@ class Writer:
         async def commit(batch: Sequence[Orphan], *more: Operation) -> int | None:
             deletes = [Delete(orphan.guard.key) for orphan in batch]
             audit_events = [
-                self._audit(by, Action.DELETED, orphan.kind, orphan.name, old=orphan.values) for orphan in batch
+                self._audit(by, AuditAction.DELETED, orphan.kind, orphan.name, old=orphan.values) for orphan in batch
             ]
             return await self._commit([*guards, *(orphan.guard for orphan in batch)], [*more, *deletes, *audit_events])
 
         operations = [*operations, *cascade.operations]
-        room = (MAX_PARTS - len(guards) - len(operations)) // 3  # a guard, a deletion and an audit event for each
+        room = (
+            MAX_COMMIT_PARTS - len(guards) - len(operations)
+        ) // 3  # a guard, a deletion and an audit event for each
         orphans = cascade.orphans
         while len(orphans) > room:
             if await commit(orphans[:room]) is None:
@@ -218,7 +232,7 @@ class Writer:
         return await commit(orphans, *operations)
 
     async def _commit(
-        self, guards: Sequence[Guard], operations: Sequence[Operation], effect: Deed | None = None
+        self, guards: Sequence[Guard], operations: Sequence[Operation], effect: IdempotentRequest | None = None
     ) -> int | None:
         """Commit, and return the new revision once the mirror shows it. After a conflict, return None once the mirror
         shows the conflicting change, so that the caller can retry.
@@ -226,19 +240,19 @@ class Writer:
         `effect` describes what the commit does for the current request. If that request has an Idempotency-Key, the
         commit includes its idempotency record, or raises AlreadyDoneError if the record exists."""
         record_key = None
-        if effect is not None and (request := KEYED.get()) is not None:
-            record_key = self._keys.receipt(*request.id)
+        if effect is not None and (request := CURRENT_KEYED_REQUEST.get()) is not None:
+            record_key = self._keys.idempotency_record(*request.id)
             guards = [Guard(record_key, 0), *guards]
-            operations = [*operations, Put(record_key, encode(Receipt(request.digest, self._now(), effect)))]
+            operations = [*operations, Put(record_key, encode(IdempotencyRecord(request.digest, self._now(), effect)))]
         try:
             revision = await self._commit_unless_emptied(guards, operations)
-        except Conflict as conflict:
+        except StoreConflictError as conflict:
             if conflict.key == record_key:
-                raise AlreadyDone("", "a request with this Idempotency-Key has been carried out") from None
+                raise AlreadyDoneError("", "a request with this Idempotency-Key has been carried out") from None
             entry = await self._store.get(conflict.key)
-            await self._mirror.reached(0 if entry is None else entry.revision)
+            await self._mirror.wait_for_revision(0 if entry is None else entry.revision)
             return None
-        await self._mirror.reached(revision)
+        await self._mirror.wait_for_revision(revision)
         return revision
 
     async def _commit_unless_emptied(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
@@ -251,15 +265,15 @@ class Writer:
         while True:
             try:
                 return await self._store.commit([*guards, Guard(key, revision)], operations)
-            except Conflict as conflict:
+            except StoreConflictError as conflict:
                 if conflict.key != key:
                     raise
             if (entry := await self._store.get(key)) is None:
-                raise Unavailable(EMPTY)
+                raise StoreUnavailableError(EMPTY_STORE_MESSAGE)
             # The epoch has only changed because there is a new leader, which is no conflict for this commit.
             revision = entry.revision
 
-    async def _confirm(self, key: str, mirrored: Versioned[Record] | None) -> bool:
+    async def _confirm_unchanged(self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
         be acknowledged. If not, return once the mirror has changed. Await nothing between reading `mirrored` and
         this call."""
@@ -267,21 +281,21 @@ class Writer:
         entry = await self._store.get(key)
         if (0 if entry is None else entry.revision) == (0 if mirrored is None else mirrored.revision):
             return True
-        await self._mirror.reached(mirror_revision + 1)
+        await self._mirror.wait_for_revision(mirror_revision + 1)
         return False
 
-    async def _lineage(self) -> Guard:
+    async def _guard_dependencies(self) -> Guard:
         """Wait until the mirror shows all records that currently depend on jobs or channels. Return a guard that fails
         if another such record is added."""
-        marker = await self._store.get(self._keys.lineage)
+        marker = await self._store.get(self._keys.dependency_marker)
         revision = 0 if marker is None else marker.revision
-        await self._mirror.reached(revision)
-        return Guard(self._keys.lineage, revision)
+        await self._mirror.wait_for_revision(revision)
+        return Guard(self._keys.dependency_marker, revision)
 
     def _audit(
         self,
         by: str,
-        action: Action,
+        action: AuditAction,
         kind: ObjectKind,
         name: str = "",
         *,
@@ -293,12 +307,12 @@ class Writer:
     ) -> Put:
         """Return the operation that writes an audit event, for the commit that the event describes. The event keeps the
         values in which `old` and `new` differ. For a job, it only names the `version`."""
-        changes, truncated = differences(old, new) if old or new else ((), False)
-        detail = detail[:MAX_DETAIL]
-        entry = AuditEntry(
-            self._now(), by, action, kind, name, run, detail, ORIGIN.get(), 1, changes, truncated, version
+        changes, truncated = diff_for_audit(old, new) if old or new else ((), False)
+        detail = detail[:MAX_DETAIL_CHARS]
+        entry = AuditEvent(
+            self._now(), by, action, kind, name, run, detail, REQUEST_ORIGIN.get(), 1, changes, truncated, version
         )
-        return Put(self._keys.audit_entry(audit_id(entry)), encode(entry))
+        return Put(self._keys.audit_event(audit_id(entry)), encode(entry))
 
     def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
         """Return the operations that record an edit for each of a job's revisions, and store the last revision as its
@@ -319,12 +333,12 @@ class Writer:
         return preferred
 
 
-def audit_id(entry: AuditEntry) -> str:
+def audit_id(entry: AuditEvent) -> str:
     """Return a new id for an audit event. Ids sort by time."""
     return f"{entry.at:020d}-{random.getrandbits(24):06x}"
 
 
-def guard(key: str, read: Versioned[Record] | None) -> Guard:
+def guard_unchanged(key: str, read: Versioned[Record] | None) -> Guard:
     """Return the condition that a record is still as it was read."""
     return Guard(key, 0 if read is None else read.revision)
 
@@ -345,7 +359,7 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         """Where the records are stored."""
 
     @abstractmethod
-    def _values(self, name: str, record: Stored) -> FieldValues:
+    def _audit_values(self, name: str, record: Stored) -> FieldValues:
         """Return the values that audit events keep of a record that is not deleted. Secrets must be concealed."""
 
     def _content(self, record: Stored) -> msgspec.Struct | None:
@@ -362,22 +376,22 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         return None if current is None else current.value
 
     async def _put(
-        self, name: str, make: Callable[[Stored | None], New], *, by: str, commit: Commit | None = None
+        self, name: str, make: Callable[[Stored | None], New], *, by: str, commit: CommitFunction | None = None
     ) -> tuple[Stored | None, New]:
         """Replace a record by `make(old)`, and return the old and the new value. None stands for an absent record."""
 
         def audit(old: Stored | None, new: Any) -> Put:
             hidden = () if old is None or new is None else self._hidden_changes(name, old, new)
             before, after = (None if record is None else self._content(record) for record in (old, new))
-            action = Action.CREATED if before is None else Action.CHANGED
+            action = AuditAction.CREATED if before is None else AuditAction.CHANGED
             return self._audit(
                 by,
-                Action.DELETED if after is None else action,
+                AuditAction.DELETED if after is None else action,
                 self._audited_as,
                 name,
                 detail=", ".join((*changed_fields(before, after), *hidden)),
-                old=None if old is None or before is None else self._values(name, old),
-                new=None if after is None else self._values(name, new),
+                old=None if old is None or before is None else self._audit_values(name, old),
+                new=None if after is None else self._audit_values(name, new),
             )
 
         return await self._update(self._kind, name, make, audit, commit)

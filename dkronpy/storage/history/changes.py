@@ -10,9 +10,10 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.audit import AuditEvent
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import replace_output, store_chunks
 from dkronpy.storage.history.recording import (
@@ -20,7 +21,7 @@ from dkronpy.storage.history.recording import (
     remove_executions,
     write_executions,
 )
-from dkronpy.storage.history.tables import Key, Tables
+from dkronpy.storage.history.tables import Tables
 
 
 class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
@@ -39,7 +40,7 @@ class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
 class ReplaceOutput(msgspec.Struct, frozen=True, tag="replace_output"):
     """Implements `History.replace_output`."""
 
-    key: Key
+    key: ExecutionKey
     text: bytes
     size: int
 
@@ -51,7 +52,7 @@ class RewriteFires(msgspec.Struct, frozen=True, tag="rewrite"):
     """Implements one batch of `History.rewrite`."""
 
     job: str
-    records: Sequence[tuple[Key, Execution | None]]
+    records: Sequence[tuple[ExecutionKey, Execution | None]]
 
     async def apply(self, tables: Tables) -> None:
         await tables.remove([key for key, new in self.records if new is None])
@@ -66,9 +67,9 @@ class DeleteRuns(msgspec.Struct, frozen=True, tag="delete"):
     limit: int
 
     async def apply(self, tables: Tables) -> int:
-        keys = await tables.oldest(self.job, None, self.until, self.limit)
+        keys = await tables.oldest_keys(self.job, None, self.until, self.limit)
         if not keys:
-            keys = await tables.ended_before(self.job, {State.SKIPPED}, self.until, self.limit)
+            keys = await tables.keys_ended_before(self.job, {State.SKIPPED}, self.until, self.limit)
         await remove_executions(tables, keys)
         return len(keys)
 
@@ -76,7 +77,7 @@ class DeleteRuns(msgspec.Struct, frozen=True, tag="delete"):
 class RemoveRuns(msgspec.Struct, frozen=True, tag="remove"):
     """Deletes executions that the retention no longer keeps."""
 
-    keys: Sequence[Key]
+    keys: Sequence[ExecutionKey]
 
     async def apply(self, tables: Tables) -> None:
         await remove_executions(tables, self.keys)
@@ -94,47 +95,48 @@ class MergeFires(msgspec.Struct, frozen=True, tag="merge"):
             await merge_neighbours(tables, self.job, group, group)
 
 
-class WriteFigures(msgspec.Struct, frozen=True, tag="figures"):
+class WriteStatistics(msgspec.Struct, frozen=True, tag="figures"):
     """Implements `History.write_statistics`. The field `figures` holds the jobs' statistics."""
 
-    figures: Sequence[JobFigures]
+    figures: Sequence[JobStatistics]
 
     async def apply(self, tables: Tables) -> None:
         stored = {
-            record.job: record.figures.age for record in await tables.figures_of([new.job for new in self.figures])
+            record.job: record.figures.version
+            for record in await tables.get_statistics([new.job for new in self.figures])
         }
-        newer = [new for new in self.figures if new.job not in stored or stored[new.job] < new.figures.age]
+        newer = [new for new in self.figures if new.job not in stored or stored[new.job] < new.figures.version]
         if newer:
-            await tables.put_figures(newer)
+            await tables.put_statistics(newer)
 
 
-class DeleteFigures(msgspec.Struct, frozen=True, tag="delete_figures"):
+class DeleteStatistics(msgspec.Struct, frozen=True, tag="delete_figures"):
     """Deletes a job's statistics if their counting started before the time `before`."""
 
     job: str
     before: TimeNs
 
     async def apply(self, tables: Tables) -> None:
-        if any(record.figures.origin < self.before for record in await tables.figures_of([self.job])):
-            await tables.remove_figures(self.job)
+        if any(record.figures.origin < self.before for record in await tables.get_statistics([self.job])):
+            await tables.remove_statistics(self.job)
 
 
-class WriteActs(msgspec.Struct, frozen=True, tag="acts"):
+class WriteAuditEvents(msgspec.Struct, frozen=True, tag="acts"):
     """Implements `AuditLog.write`. The field `acts` holds the audit events by id."""
 
-    acts: dict[str, AuditEntry]
+    acts: dict[str, AuditEvent]
 
     async def apply(self, tables: Tables) -> None:
-        await tables.acts.write(self.acts)
+        await tables.audit_log.write(self.acts)
 
 
-class PruneActs(msgspec.Struct, frozen=True, tag="prune_acts"):
+class PruneAuditEvents(msgspec.Struct, frozen=True, tag="prune_acts"):
     """Implements `AuditLog.prune`."""
 
     before: str
 
     async def apply(self, tables: Tables) -> None:
-        await tables.acts.prune(self.before)
+        await tables.audit_log.prune(self.before)
 
 
 HistoryChange = (
@@ -144,10 +146,10 @@ HistoryChange = (
     | DeleteRuns
     | RemoveRuns
     | MergeFires
-    | WriteFigures
-    | DeleteFigures
-    | WriteActs
-    | PruneActs
+    | WriteStatistics
+    | DeleteStatistics
+    | WriteAuditEvents
+    | PruneAuditEvents
 )
-MakeChange = Callable[[HistoryChange], Awaitable[int | None]]
+ApplyChange = Callable[[HistoryChange], Awaitable[int | None]]
 """A function that applies a change, and returns its result once the change is durable."""

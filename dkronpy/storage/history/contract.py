@@ -16,11 +16,11 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import AuditEntry
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.model.auth.audit import AuditEvent
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
 
@@ -41,29 +41,29 @@ class AuditQuery(msgspec.Struct, frozen=True):
     since: str = ""
     before: str = ""
 
-    def matches(self, id: str, event: AuditEntry) -> bool:
+    def matches(self, id: str, event: AuditEvent) -> bool:
         return (
             self.by in ("", event.by)
             and self.action in ("", event.action)
             and self.kind in ("", event.kind)
             and (not self.names or event.name in self.names)
             and self.origin in ("", event.origin)
-            and self.allowed in (None, event.allowed)
+            and self.allowed in (None, event.was_allowed)
             and self.since <= id
             and (not self.before or id < self.before)
         )
 
 
-Found = tuple[str, AuditEntry]
+AuditEventWithId = tuple[str, AuditEvent]
 
 
 class AuditLog(ABC):
     @abstractmethod
-    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+    async def write(self, events: Mapping[str, AuditEvent]) -> None:
         """Store up to a few hundred events durably, replacing events with the same ids. Raises HistoryError."""
 
     @abstractmethod
-    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+    async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         """Return the newest `limit` events that match, newest first. Raises HistoryError."""
 
     @abstractmethod
@@ -76,7 +76,7 @@ class AuditLog(ABC):
 _Int64 = Annotated[int, msgspec.Meta(ge=-(1 << 63), le=(1 << 63) - 1)]
 
 
-class Position(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class PagePosition(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A position in the order of a query: group and attempt descending, then node and job ascending."""
 
     group: _Int64
@@ -85,20 +85,20 @@ class Position(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
     job: str
 
 
-_decoder = msgspec.msgpack.Decoder(Position)
+_decoder = msgspec.msgpack.Decoder(PagePosition)
 
 
 def encode_cursor(execution: Execution) -> str:
     """Return the URL-safe cursor that continues after `execution`."""
-    return encode_position(Position(execution.group, execution.attempt, execution.node, execution.job))
+    return encode_position(PagePosition(execution.group, execution.attempt, execution.node, execution.job))
 
 
-def encode_position(position: Position) -> str:
+def encode_position(position: PagePosition) -> str:
     """Return the cursor that continues after a position."""
     return urlsafe_b64encode(msgspec.msgpack.encode(position)).rstrip(b"=").decode()
 
 
-def decode_cursor(text: str) -> Position:
+def decode_cursor(text: str) -> PagePosition:
     """Return the position in a cursor. Raises ValueError for any other text."""
     try:
         data = b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
@@ -116,11 +116,11 @@ class HistoryError(Exception):
     """The history can't be reached or answered with an error. Try again later."""
 
 
-class HistoryFull(HistoryError):
+class HistoryFullError(HistoryError):
     """The history has no room left."""
 
 
-class HistoryDamaged(HistoryError):
+class HistoryDamagedError(HistoryError):
     """The history's file is damaged. Trying again does not help."""
 
     def __init__(self, fault: str, remedy: str) -> None:
@@ -132,11 +132,11 @@ class HistoryDamaged(HistoryError):
         return f"{self.fault}; {self.remedy}"
 
 
-class HistoryRejected(HistoryError):
+class HistoryRejectedError(HistoryError):
     """The history can never store this write, for example because it is too large. Trying again does not help."""
 
 
-class Query(msgspec.Struct, frozen=True):
+class ExecutionQuery(msgspec.Struct, frozen=True):
     """Selects the executions for which every condition holds. None matches all. The results are ordered by group and
     attempt, newest first, then by node and job.
 
@@ -152,14 +152,14 @@ class Query(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Slice:
+class ExecutionSlice:
     """A page of executions in the query's order. `cursor` leads to the next page, and is None on the last page."""
 
     executions: tuple[Execution, ...]
     cursor: str | None
 
     @classmethod
-    def of_first(cls, executions: Sequence[Execution], limit: int) -> Slice:
+    def of_first(cls, executions: Sequence[Execution], limit: int) -> ExecutionSlice:
         """Return a page of the first `limit` executions. A further execution shows that there is a next page."""
         return cls(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if len(executions) > limit else None)
 
@@ -184,7 +184,7 @@ class DayCount:
 
 
 @dataclass(frozen=True, slots=True)
-class Retention:
+class RetentionPolicy:
     """The retention policy. For each job, the history keeps:
 
     - the newest `count` runs, and as many skipped or missed fires;
@@ -212,30 +212,30 @@ OutputLimit = Callable[[str], int]
 write, because jobs change, and it may be called in any thread."""
 
 
-def everything(job: str) -> int:
+def keep_whole_output(job: str) -> int:
     """Implement an `OutputLimit` that keeps whole outputs."""
-    return NO_LIMIT
+    return UNLIMITED_AGE_OR_SIZE
 
 
-LOOKED_AT: Final = 500
+SCAN_PAGE_EXECUTIONS: Final = 500
 """The number of executions to read at a time when no index helps and each execution must be examined."""
-NONE_OWN: Final[Mapping[str, Retention]] = MappingProxyType({})
+NO_OVERRIDES: Final[Mapping[str, RetentionPolicy]] = MappingProxyType({})
 
 
 class History(ABC):
     """A history. Safe for concurrent use by the tasks of one event loop."""
 
-    figures_delay = 30.0
+    statistics_delay_seconds = 30.0
     """The leader writes a job's statistics at most this long after one of its runs has ended."""
 
     max_runs: int | None = None
     max_output: int | None = None
     """This backend's own limits for the runs of a job and the bytes of an output, whatever the retention policy."""
 
-    acts: AuditLog | None = None
+    audit_log: AuditLog | None = None
     """The audit log, or None if this backend leaves all audit events in the key-value store."""
 
-    own_index = False
+    has_local_index = False
     """Whether each server maintains its own text search index. Otherwise the leader maintains the only index."""
 
     @abstractmethod
@@ -254,10 +254,10 @@ class History(ABC):
         server can lag. Raises HistoryError."""
         return
 
-    def listen(self, grew: Callable[[Key], None]) -> None:
+    def listen(self, on_change: Callable[[ExecutionKey], None]) -> None:
         """Register a callback for the key of each execution whose record or output another server writes. Backends that
         don't notice such writes never call it."""
-        del grew
+        del on_change
 
     @abstractmethod
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
@@ -276,36 +276,38 @@ class History(ABC):
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None: ...
 
     @abstractmethod
-    async def find(self, external_id: str) -> list[Execution]:
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
         """Return the executions that have this id in the system that ran them (`Execution.reported`), newest first."""
 
     @abstractmethod
-    async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
+    async def query(self, query: ExecutionQuery, *, limit: int = 100, cursor: str | None = None) -> ExecutionSlice:
         """Return the first `limit` matching executions after `cursor`. Raises ValueError for an invalid cursor."""
 
-    async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
+    async def find_text_candidates(
+        self, query: ExecutionQuery, text: Needle, *, cursor: str | None = None
+    ) -> ExecutionSlice:
         """Scan as many of the next executions as can be done quickly, and return the candidates whose output may
         contain `text`. The cursor continues after the last scanned execution. Raises ValueError for an invalid
         cursor."""
-        return await self.query(query, limit=LOOKED_AT, cursor=cursor)
+        return await self.query(query, limit=SCAN_PAGE_EXECUTIONS, cursor=cursor)
 
-    async def index(self) -> bool:
+    async def update_text_index(self) -> bool:
         """Add a few hundred outputs to the text search index, if this backend has one. Return whether more remain.
         Searches also find outputs that are not indexed yet, but more slowly."""
         return False
 
     @abstractmethod
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         """Return the number of executions that match."""
 
     @abstractmethod
-    async def output(
+    async def read_output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         """Return up to `limit` bytes from `offset` on. A negative offset counts from the end."""
 
     @abstractmethod
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+    async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
         """Return the last `tail` bytes of each execution's output."""
 
     @abstractmethod
@@ -317,7 +319,7 @@ class History(ABC):
         original size."""
 
     @abstractmethod
-    async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
+    async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         """Return the counts of each of the last `days` UTC days up to `today` (YYYY-MM-DD), oldest first. Deleting
         executions does not change the counts. With `jobs`, count only the executions of these jobs that the history
         still has."""
@@ -331,27 +333,32 @@ class History(ABC):
         group in the future."""
 
     @abstractmethod
-    async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
+    async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         """Overwrite records of the job's skipped or missed fires, without the checks of `write`. None deletes a record
         with its output. Keys that have no record are ignored."""
 
     @abstractmethod
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
+        self,
+        retention: RetentionPolicy,
+        *,
+        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
+        now: TimeNs,
+        batch: int = 1000,
     ) -> bool:
         """Delete one small batch of executions that are no longer kept, and return whether more may remain. `overrides`
         has the policies of jobs that set their own, and `retention` applies to all other jobs."""
 
     @abstractmethod
-    async def write_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         """Store the statistics of up to a few hundred jobs durably. Statistics that are not newer than the stored
         statistics are ignored. Raises HistoryError."""
 
     @abstractmethod
-    async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         """Return the stored statistics of these jobs, by job name."""
 
     @abstractmethod
-    async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
+    async def list_statistics(self, *, after: str = "", limit: int = 1000) -> Sequence[JobStatistics]:
         """Return the statistics of the first `limit` jobs whose names follow `after` in byte order. A shorter result
         means that there are no more."""

@@ -12,51 +12,52 @@ from typing import TYPE_CHECKING, Any
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import (
-    DeleteFigures,
     DeleteRuns,
-    PruneActs,
+    DeleteStatistics,
+    PruneAuditEvents,
     ReplaceOutput,
     RewriteFires,
-    WriteActs,
-    WriteFigures,
+    WriteAuditEvents,
     WriteRuns,
+    WriteStatistics,
 )
 from dkronpy.storage.history.contract import (
-    NONE_OWN,
+    NO_OVERRIDES,
+    AuditEventWithId,
     AuditLog,
     AuditQuery,
     DayCount,
-    Found,
+    ExecutionQuery,
+    ExecutionSlice,
     History,
     HistoryError,
-    HistoryRejected,
+    HistoryRejectedError,
     OutputLimit,
-    Query,
-    Retention,
-    Slice,
+    RetentionPolicy,
     StoredOutput,
     decode_cursor,
     encode_position,
 )
-from dkronpy.storage.history.output import MOST, read_output, read_tails
+from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, read_output, read_tails
 from dkronpy.storage.history.pruning import Pruner
-from dkronpy.storage.history.rules import counted, newest_first, recent_dates, span_of
-from dkronpy.storage.history.tables import Indexed, T
+from dkronpy.storage.history.rules import count_by_day, newest_first, recent_dates, time_range_of_days
+from dkronpy.storage.history.tables import IndexProgress, T
 from dkronpy.storage.history.text import Needle
-from dkronpy.util.tasks import uncancelled
+from dkronpy.util.tasks import translate_spurious_cancel
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from dkronpy.core.model.auth.activity import AuditEntry
-    from dkronpy.core.model.runs.figures import JobFigures
-    from dkronpy.storage.history.changes import HistoryChange, MakeChange
-    from dkronpy.storage.history.pruning import Perform
-    from dkronpy.storage.history.tables import Key, Tables, Work
+    from dkronpy.core.model.auth.audit import AuditEvent
+    from dkronpy.core.model.nodes.messages import ExecutionKey
+    from dkronpy.core.model.runs.statistics import JobStatistics
+    from dkronpy.storage.history.changes import ApplyChange, HistoryChange
+    from dkronpy.storage.history.pruning import TransactionRunner
+    from dkronpy.storage.history.tables import Tables, Work
 
 # ---- Runs the writes to a history one after another, and combines waiting writes.
 
-AT_ONCE = 200
+MAX_BATCH_RECORDS = 200
 """A combined write accepts no further requests once it has this many executions and chunks."""
 
 
@@ -70,7 +71,7 @@ class _QueuedWrite:
     work: Callable[[], Awaitable[Any]] | None = None
 
 
-class Turns:
+class HistoryWriteQueue:
     """Runs writes one after another. Waiting writes of executions are combined into one call of `record`. Accepted work
     is done even if its caller is cancelled."""
 
@@ -98,7 +99,7 @@ class Turns:
         """Record executions and chunks, perhaps together with other writes. Raises what `record` raises."""
         await self._submit(executions=executions, chunks=chunks)
 
-    async def do(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run(self, work: Callable[[], Awaitable[T]]) -> T:
         """Do `work` after everything accepted earlier, and return its result."""
         return await self._submit(work=work)
 
@@ -117,7 +118,12 @@ class Turns:
             while self._waiting:
                 batch = [self._waiting.popleft()]
                 size = len(batch[0].executions) + len(batch[0].chunks)
-                while batch[0].work is None and self._waiting and self._waiting[0].work is None and size < AT_ONCE:
+                while (
+                    batch[0].work is None
+                    and self._waiting
+                    and self._waiting[0].work is None
+                    and size < MAX_BATCH_RECORDS
+                ):
                     batch.append(self._waiting.popleft())
                     size += len(batch[-1].executions) + len(batch[-1].chunks)
                 await self._run_batch(batch)
@@ -128,14 +134,14 @@ class Turns:
         """Do a batch of requests together, and pass on the result or the error."""
         result: Any = None
         try:
-            with uncancelled(HistoryError("the call to the history was cancelled")):
+            with translate_spurious_cancel(HistoryError("the call to the history was cancelled")):
                 if batch[0].work is not None:
                     result = await batch[0].work()
                 else:
                     executions = [execution for request in batch for execution in request.executions]
                     await self._record(executions, [chunk for request in batch for chunk in request.chunks])
         except Exception as error:  # noqa: BLE001 -- raised in the callers
-            callers_retry = isinstance(error, HistoryError) and not isinstance(error, HistoryRejected)
+            callers_retry = isinstance(error, HistoryError) and not isinstance(error, HistoryRejectedError)
             if len(batch) > 1 and not callers_retry:
                 for request in batch:  # one invalid request must not fail the other requests
                     await self._run_batch([request])
@@ -152,18 +158,18 @@ class Turns:
 class DatabaseAuditLog(AuditLog):
     """The audit log in a database. `read` and `change` run its work in the transactions of the history."""
 
-    def __init__(self, read: Perform, change: MakeChange) -> None:
+    def __init__(self, read: TransactionRunner, change: ApplyChange) -> None:
         self._read = read
         self._change = change
 
-    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
-        await self._change(WriteActs(dict(acts)))
+    async def write(self, events: Mapping[str, AuditEvent]) -> None:
+        await self._change(WriteAuditEvents(dict(events)))
 
-    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
-        return await self._read(lambda tables: tables.acts.newest(query, limit))
+    async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
+        return await self._read(lambda tables: tables.audit_log.list_newest(query, limit))
 
     async def prune(self, before: str) -> None:
-        await self._change(PruneActs(before))
+        await self._change(PruneAuditEvents(before))
 
 
 # ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
@@ -175,12 +181,12 @@ _EXECUTIONS_PER_TRANSACTION = 200
 class DatabaseHistory(History):
     def __init__(self, output_limit: OutputLimit) -> None:
         self._output_limit = output_limit
-        self._pruner = Pruner(self._read, self._change)
-        self._indexing = Indexed()
-        self.acts = DatabaseAuditLog(self._read, self._change)
+        self._pruner = Pruner(self._read, self._apply_change)
+        self._index_progress = IndexProgress()
+        self.audit_log = DatabaseAuditLog(self._read, self._apply_change)
 
     def output_limit(self, job: str) -> int:
-        return min(self._output_limit(job), MOST)
+        return min(self._output_limit(job), MAX_OUTPUT_LIMIT_BYTES)
 
     @abstractmethod
     async def _read(self, work: Work[T]) -> T:
@@ -191,104 +197,115 @@ class DatabaseHistory(History):
         """Do work in a transaction that no other write overlaps. Return its result once it is durable."""
 
     @abstractmethod
-    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         """Call `_record` in a transaction, perhaps together with other waiting writes."""
 
     async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._runs(executions, chunks).apply(tables)
+        await self._build_write(executions, chunks).apply(tables)
 
-    def _runs(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> WriteRuns:
+    def _build_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> WriteRuns:
         return WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
 
-    async def _change(self, change: HistoryChange) -> int | None:
+    async def _apply_change(self, change: HistoryChange) -> int | None:
         """Make a change in a transaction. Return its result once it is durable."""
         return await self._write(change.apply)
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._store(executions, chunks)
-        self._pruner.note(execution.job for execution in executions)
+        await self._submit_write(executions, chunks)
+        self._pruner.mark_changed(execution.job for execution in executions)
 
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
         key = (job, group, attempt, node)
-        return (await self._read(lambda tables: tables.executions([key]))).get(key)
+        return (await self._read(lambda tables: tables.get_executions([key]))).get(key)
 
-    async def find(self, external_id: str) -> list[Execution]:
-        executions = await self._read(lambda tables: tables.find(external_id))
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
+        executions = await self._read(lambda tables: tables.find_by_external_id(external_id))
         return sorted(executions, key=newest_first)
 
-    async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
+    async def query(self, query: ExecutionQuery, *, limit: int = 100, cursor: str | None = None) -> ExecutionSlice:
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
         after = None if cursor is None else decode_cursor(cursor)
         # One extra execution shows whether there is a next page.
-        executions = await self._read(lambda tables: tables.page(query, after, limit + 1))
-        return Slice.of_first(executions, limit)
+        executions = await self._read(lambda tables: tables.read_page(query, after, limit + 1))
+        return ExecutionSlice.of_first(executions, limit)
 
-    async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
+    async def find_text_candidates(
+        self, query: ExecutionQuery, text: Needle, *, cursor: str | None = None
+    ) -> ExecutionSlice:
         after = None if cursor is None else decode_cursor(cursor)
-        candidates, last = await self._read(lambda tables: tables.suspects(query, text, after))
-        return Slice(tuple(candidates), None if last is None else encode_position(last))
+        candidates, last = await self._read(lambda tables: tables.find_text_candidates(query, text, after))
+        return ExecutionSlice(tuple(candidates), None if last is None else encode_position(last))
 
-    async def index(self) -> bool:
-        self._indexing, more = await self._write(lambda tables, done=self._indexing: tables.index(done))
+    async def update_text_index(self) -> bool:
+        self._index_progress, more = await self._write(
+            lambda tables, done=self._index_progress: tables.update_text_index(done)
+        )
         return more
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         return await self._read(lambda tables: tables.count(query))
 
-    async def output(
+    async def read_output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         key = (job, group, attempt, node)
         return await self._read(lambda tables: read_output(tables, key, offset, limit, self.output_limit(job)))
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+    async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
         lengths = {key: min(tail, self.output_limit(key[0])) for key in keys}
         return await self._read(lambda tables: read_tails(tables, lengths))
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        await self._change(ReplaceOutput((job, group, attempt, node), text, size))
+        await self._apply_change(ReplaceOutput((job, group, attempt, node), text, size))
 
-    async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
+    async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         dates = recent_dates(days, today)
         if not dates:
             return []
         if jobs is not None:
-            ends = await self._read(lambda tables: tables.ends(jobs, *span_of(dates))) if jobs else ()
-            return counted(dates, ends)
-        counts = {count.date: count for count in await self._read(lambda tables: tables.days(dates[0], dates[-1]))}
+            ends = await self._read(lambda tables: tables.count_ended(jobs, *time_range_of_days(dates))) if jobs else ()
+            return count_by_day(dates, ends)
+        counts = {
+            count.date: count for count in await self._read(lambda tables: tables.daily_counts(dates[0], dates[-1]))
+        }
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
-        await self._change(DeleteFigures(job, until))
+        await self._apply_change(DeleteStatistics(job, until))
         deleted = 0
-        while batch := await self._change(DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
+        while batch := await self._apply_change(DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
             deleted += batch
         return deleted
 
-    async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
+    async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         pairs = list(records.items())
         for start in range(0, len(pairs), _EXECUTIONS_PER_TRANSACTION):
-            await self._change(RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
-        self._pruner.note([job])
+            await self._apply_change(RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
+        self._pruner.mark_changed([job])
 
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
+        self,
+        retention: RetentionPolicy,
+        *,
+        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
+        now: TimeNs,
+        batch: int = 1000,
     ) -> bool:
         more = True
         while more and batch > 0:
             part = min(batch, _EXECUTIONS_PER_TRANSACTION)
-            more = await self._pruner.prune(retention, own, now, part)
+            more = await self._pruner.prune(retention, overrides, now, part)
             batch -= part
         return more
 
-    async def write_figures(self, figures: Sequence[JobFigures]) -> None:
-        if figures:
-            await self._change(WriteFigures(figures))
+    async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
+        if statistics:
+            await self._apply_change(WriteStatistics(statistics))
 
-    async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
-        records = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
+    async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
+        records = await self._read(lambda tables: tables.get_statistics(jobs)) if jobs else []
         return {record.job: record for record in records}
 
-    async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
-        return await self._read(lambda tables: tables.figures_after(after, limit))
+    async def list_statistics(self, *, after: str = "", limit: int = 1000) -> Sequence[JobStatistics]:
+        return await self._read(lambda tables: tables.list_statistics(after, limit))

@@ -6,18 +6,18 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from dkronpy.storage.history.contract import HistoryError, OutputLimit, everything
+from dkronpy.storage.history.contract import HistoryError, OutputLimit, keep_whole_output
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from dkronpy.storage.store.contract import Store
 
-Password = Callable[[], str | None]
+PasswordSource = Callable[[], str | None]
 """A function that returns the password for a new connection, or None to use the URL as it is. Raises HistoryError."""
 
 
-def in_url() -> None:
+def use_url_password() -> None:
     """Implement a `PasswordSource` that leaves the password to the URL."""
 
 
@@ -29,10 +29,10 @@ class HistoryOptions:
     url: str
     store: Store
     keyspace: str
-    landmark: str = ""
+    required_key: str = ""
     """A key that the key-value store always has, unless it has lost its contents. Without this key, the history refuses
     to start anew in that store. An empty string turns the check off."""
-    output_limit: OutputLimit = everything
+    output_limit: OutputLimit = keep_whole_output
     password: str = field(default="", repr=False)
     password_file: Path | None = None
 

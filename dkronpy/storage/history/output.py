@@ -6,39 +6,40 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.storage.history.contract import OutputLimit, StoredOutput
-from dkronpy.storage.history.tables import Key, Piece, Tables
+from dkronpy.storage.history.tables import Piece, Tables
 
 # ---- An output as a single value, as the key-value store keeps it.
 
-Stretches = Sequence[tuple[int, bytes]]
+OutputSegments = Sequence[tuple[int, bytes]]
 """The contiguous parts of an output as (offset, bytes), in order. They neither overlap nor touch."""
 
-REPLACED: Final = 1 << 50
+REPLACEMENT_SHIFT_BYTES: Final = 1 << 50
 """The text that replaces an output is stored this many bytes after the output's end. All other bytes are then so far
 from the end that every write drops them."""
-MOST: Final = REPLACED // 2
+MAX_OUTPUT_LIMIT_BYTES: Final = REPLACEMENT_SHIFT_BYTES // 2
 """The highest output limit. No real output reaches it, but replaced bytes are further from the end than this."""
 
 
-def shift_of(size: int) -> int:
+def replacement_shift(size: int) -> int:
     """Return how far an output's stored offsets are shifted by a replacement. `size` is the end of the stored bytes."""
-    return REPLACED if size > REPLACED else 0
+    return REPLACEMENT_SHIFT_BYTES if size > REPLACEMENT_SHIFT_BYTES else 0
 
 
-def at_real_place(output: StoredOutput) -> StoredOutput:
+def remove_shift(output: StoredOutput) -> StoredOutput:
     """Return an output with the offsets that readers expect, without the shift of a replacement."""
-    shift = shift_of(output.size)
+    shift = replacement_shift(output.size)
     return StoredOutput(max(output.start - shift, 0), output.data, output.size - shift) if shift else output
 
 
-def size_of(segments: Stretches) -> int:
+def end_offset(segments: OutputSegments) -> int:
     """Return the offset at which the last segment ends."""
     return segments[-1][0] + len(segments[-1][1]) if segments else 0
 
 
-def with_chunk(segments: Stretches, offset: int, data: bytes, limit: int) -> Stretches:
+def with_chunk(segments: OutputSegments, offset: int, data: bytes, limit: int) -> OutputSegments:
     """Return `segments` with `data` added, cut to the last `limit` bytes. Bytes that are already stored don't
     change."""
     if not data:
@@ -47,30 +48,30 @@ def with_chunk(segments: Stretches, offset: int, data: bytes, limit: int) -> Str
         return [(offset, data)]
     gaps = _find_gaps([(start, len(piece)) for start, piece in segments], offset, offset + len(data))
     pieces = sorted([*segments, *((begin, data[begin - offset : end - offset]) for begin, end in gaps)])
-    size = size_of(pieces)
-    return joined(pieces, size - limit, size)
+    size = end_offset(pieces)
+    return join_pieces(pieces, size - limit, size)
 
 
-def read(segments: Stretches, offset: int, length: int, limit: int) -> StoredOutput:
+def read_segments(segments: OutputSegments, offset: int, length: int, limit: int) -> StoredOutput:
     """Return up to `length` contiguous bytes from `offset` on, within the last `limit` bytes. A negative offset counts
     from the end."""
-    size = size_of(segments)
+    size = end_offset(segments)
     begin = _resolve_offset(offset, size, limit)
     if length > 0:
         for start, piece in segments:
             if start + len(piece) > begin:
                 position = max(start, begin)
-                return at_real_place(StoredOutput(position, piece[position - start :][:length], size))
-    return at_real_place(StoredOutput(begin, b"", size))
+                return remove_shift(StoredOutput(position, piece[position - start :][:length], size))
+    return remove_shift(StoredOutput(begin, b"", size))
 
 
-def last_of(segments: Stretches, length: int, limit: int) -> StoredOutput:
+def read_segments_tail(segments: OutputSegments, length: int, limit: int) -> StoredOutput:
     """Return the last `length` bytes, at most `limit`, or fewer if there is a gap among them."""
-    size = size_of(segments)
+    size = end_offset(segments)
     if not segments:
         return StoredOutput(0, b"", 0)
     start = max(segments[-1][0], size - min(length, limit))
-    return at_real_place(StoredOutput(start, segments[-1][1][start - segments[-1][0] :], size))
+    return remove_shift(StoredOutput(start, segments[-1][1][start - segments[-1][0] :], size))
 
 
 # ---- An output in a database, where it is stored as rows, called pieces, that do not overlap.
@@ -82,7 +83,7 @@ _MAX_APPENDED_PIECE_BYTES = 16_384
 async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: OutputLimit) -> None:
     """Add chunks. Bytes that are already stored stay as they are, and pieces before the last `limit(job)` bytes are
     deleted."""
-    outputs: dict[Key, Stretches] = {}
+    outputs: dict[ExecutionKey, OutputSegments] = {}
     for chunk in chunks:
         key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
         if chunk.data:
@@ -93,13 +94,13 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
         del outputs[key]
     if not outputs:
         return
-    last = await tables.last_pieces(outputs)
-    new: list[tuple[Key, int, bytes]] = []
-    trimmed: dict[Key, int] = {}
+    last = await tables.last_extents(outputs)
+    new: list[tuple[ExecutionKey, int, bytes]] = []
+    trimmed: dict[ExecutionKey, int] = {}
     for key, segments in outputs.items():
         tail = last.get(key)
         size = tail.end if tail else 0
-        kept_from = max(size, size_of(segments)) - limit(key[0])
+        kept_from = max(size, end_offset(segments)) - limit(key[0])
         for offset, data in segments:
             start = max(offset, kept_from)
             kept_data = data[start - offset :]
@@ -124,43 +125,43 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
         await tables.trim(key, kept_from)
 
 
-async def replace_output(tables: Tables, key: Key, text: bytes, size: int) -> None:
+async def replace_output(tables: Tables, key: ExecutionKey, text: bytes, size: int) -> None:
     """Replace an output as `History.replace_output` describes."""
-    last = (await tables.last_pieces([key])).get(key)
+    last = (await tables.last_extents([key])).get(key)
     # The second size means that an earlier call has inserted the text. It may have been interrupted before the trim.
-    if last is None or last.end not in (size, REPLACED + size + len(text)):
+    if last is None or last.end not in (size, REPLACEMENT_SHIFT_BYTES + size + len(text)):
         return
     if last.end == size:
-        await tables.insert_pieces([(key, REPLACED + size, text)])
-    await tables.trim(key, REPLACED)
+        await tables.insert_pieces([(key, REPLACEMENT_SHIFT_BYTES + size, text)])
+    await tables.trim(key, REPLACEMENT_SHIFT_BYTES)
 
 
-async def read_output(tables: Tables, key: Key, offset: int, length: int, limit: int) -> StoredOutput:
+async def read_output(tables: Tables, key: ExecutionKey, offset: int, length: int, limit: int) -> StoredOutput:
     """Return at most `length` stored bytes without a gap, from `offset` on (counted from the end when negative)."""
-    last = (await tables.last_pieces([key])).get(key)
+    last = (await tables.last_extents([key])).get(key)
     size = last.end if last else 0
     begin = _resolve_offset(offset, size, limit)
     if length <= 0 or begin >= size:
-        return at_real_place(StoredOutput(begin, b"", size))
-    segments = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
+        return remove_shift(StoredOutput(begin, b"", size))
+    segments = join_pieces(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
     if not segments:  # a gap longer than `length`: continue behind it
         begin = await tables.next_start(key, begin)
-        segments = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
+        segments = join_pieces(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
     start, data = segments[0] if segments else (begin, b"")
-    return at_real_place(StoredOutput(start, data, size))
+    return remove_shift(StoredOutput(start, data, size))
 
 
-async def read_tails(tables: Tables, lengths: Mapping[Key, int]) -> dict[Key, StoredOutput]:
+async def read_tails(tables: Tables, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, StoredOutput]:
     """Return the last stored bytes of each output, as many as `lengths` says, or fewer if there is a gap among them."""
     if not lengths:
         return {}
-    stored = await tables.tails(lengths)
-    tails: dict[Key, StoredOutput] = {}
+    stored = await tables.read_tails(lengths)
+    tails: dict[ExecutionKey, StoredOutput] = {}
     for key, length in lengths.items():
         size, pieces = stored.get(key, (0, []))
-        segments = joined(pieces, max(size - length, 0), size)
+        segments = join_pieces(pieces, max(size - length, 0), size)
         start, data = segments[-1] if segments else (size, b"")
-        tails[key] = at_real_place(StoredOutput(start, data, size))
+        tails[key] = remove_shift(StoredOutput(start, data, size))
     return tails
 
 
@@ -178,11 +179,11 @@ def _find_gaps(stored: Sequence[tuple[int, int]], begin: int, end: int) -> list[
 
 def _resolve_offset(offset: int, size: int, limit: int) -> int:
     """Convert a reader's offset into the nearest stored offset within the last `limit` of `size` bytes."""
-    offset += size if offset < 0 else shift_of(size)
+    offset += size if offset < 0 else replacement_shift(size)
     return min(max(offset, size - limit, 0), size)
 
 
-def joined(pieces: Sequence[Piece], begin: int, end: int) -> list[Piece]:
+def join_pieces(pieces: Sequence[Piece], begin: int, end: int) -> list[Piece]:
     """Return the bytes that `pieces` hold of [begin, end), joined where there is no gap."""
     segments: list[tuple[int, list[bytes]]] = []
     previous_end: int | None = None

@@ -9,15 +9,16 @@ from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from itertools import islice
 from typing import Any, Protocol
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.changes import MakeChange, MergeFires, RemoveRuns
-from dkronpy.storage.history.contract import Retention
-from dkronpy.storage.history.rules import RAN, ages, counts
-from dkronpy.storage.history.tables import Key, T, Tables, Work
+from dkronpy.storage.history.changes import ApplyChange, MergeFires, RemoveRuns
+from dkronpy.storage.history.contract import RetentionPolicy
+from dkronpy.storage.history.rules import RAN_STATES, age_limits, count_limits
+from dkronpy.storage.history.tables import T, Tables, Work
 
 
-class Perform(Protocol):
+class TransactionRunner(Protocol):
     """A function that does work in one transaction and returns its result."""
 
     def __call__(self, work: Work[T], /) -> Awaitable[T]: ...
@@ -27,21 +28,21 @@ class Pruner:
     """Checks each job once, and after that only jobs that have new executions or an execution that has become too old.
     A job whose check fails is checked again. Only one task at a time may use the pruner."""
 
-    def __init__(self, read: Perform, change: MakeChange) -> None:
+    def __init__(self, read: TransactionRunner, change: ApplyChange) -> None:
         self._read = read
         self._change = change
-        self.abreast = 1
+        self.concurrency = 1
         """The number of jobs that are checked at the same time, so that their deletions can share a slow commit."""
         self._to_check: dict[str, None] = {}
         self._expires_at: dict[str, TimeNs] = {}
         self._expiry_heap: list[tuple[TimeNs, str]] = []
         """A heap of (time, job): when each job's next execution expires. Entries not in `_expires_at` are outdated."""
-        self._policy: tuple[Retention, Mapping[str, Retention]] | None = None
+        self._policy: tuple[RetentionPolicy, Mapping[str, RetentionPolicy]] | None = None
         self._scan_position: str | None = ""
         """The last job that the scan of all jobs has reached, or None when it is done. A new policy restarts the
         scan."""
 
-    def note(self, jobs: Iterable[str]) -> None:
+    def mark_changed(self, jobs: Iterable[str]) -> None:
         """Check `jobs` in the next call, because they have new executions."""
         self._to_check.update(dict.fromkeys(jobs))
 
@@ -49,7 +50,9 @@ class Pruner:
         """Check every job again: any of them may have changed."""
         self._policy = None
 
-    async def prune(self, retention: Retention, overrides: Mapping[str, Retention], now: TimeNs, batch: int) -> bool:
+    async def prune(
+        self, retention: RetentionPolicy, overrides: Mapping[str, RetentionPolicy], now: TimeNs, batch: int
+    ) -> bool:
         """Do one batch of `History.prune`. Each deleted execution counts against `batch`, and each checked job counts
         at least once. Jobs that are checked concurrently may each use up the rest of the batch."""
         if self._policy != (retention, overrides):
@@ -62,7 +65,7 @@ class Pruner:
                 self._to_check[job] = None
         budget = batch
         while budget > 0:
-            jobs = await self._next_jobs(min(self.abreast, budget))
+            jobs = await self._next_jobs(min(self.concurrency, budget))
             if not jobs:
                 return False
             checks = [self._check(job, overrides.get(job, retention), now, budget) for job in jobs]
@@ -81,7 +84,7 @@ class Pruner:
                 self._to_check[self._scan_position] = None
         return list(islice(self._to_check, number))
 
-    async def _check(self, job: str, policy: Retention, now: TimeNs, batch: int) -> int:
+    async def _check(self, job: str, policy: RetentionPolicy, now: TimeNs, batch: int) -> int:
         # The job is removed first, so that a write during the check can add it again.
         del self._to_check[job]
         pruned = batch
@@ -92,25 +95,27 @@ class Pruner:
                 self._to_check[job] = None
         return pruned
 
-    async def _prune_job(self, job: str, policy: Retention, now: TimeNs, batch: int) -> int:
+    async def _prune_job(self, job: str, policy: RetentionPolicy, now: TimeNs, batch: int) -> int:
         """Delete at most `batch` of the job's executions that `policy` does not keep; return their number."""
         budget = batch
-        for age, states in ages(policy):
+        for age, states in age_limits(policy):
             if age is not None:
                 before = now - age
                 budget -= await self._delete(
-                    lambda tables, limit, states=states, before=before: tables.ended_before(job, states, before, limit),
+                    lambda tables, limit, states=states, before=before: tables.keys_ended_before(
+                        job, states, before, limit
+                    ),
                     budget,
                 )
-        for count, counted_states, deleted_states in counts(policy):
+        for count, counted_states, deleted_states in count_limits(policy):
             group = await self._read(
                 lambda tables, states=counted_states, count=count: tables.nth_group(job, states, count)
             )
             budget -= await self._delete_until(job, group, deleted_states, budget)
         if policy.size is not None:
             size = policy.size
-            group = await self._read(lambda tables: tables.over_size(job, size, policy.output))
-            budget -= await self._delete_until(job, group, RAN, budget)
+            group = await self._read(lambda tables: tables.newest_group_over_size(job, size, policy.output))
+            budget -= await self._delete_until(job, group, RAN_STATES, budget)
         if budget > 0:
             budget -= await self._merge(job, policy.count, budget)
         if budget > 0:
@@ -120,9 +125,9 @@ class Pruner:
     async def _delete_until(self, job: str, group: int | None, states: Collection[State], limit: int) -> int:
         if group is None:
             return 0
-        return await self._delete(lambda tables, limit: tables.oldest(job, states, group, limit), limit)
+        return await self._delete(lambda tables, limit: tables.oldest_keys(job, states, group, limit), limit)
 
-    async def _delete(self, find: Callable[[Tables, int], Coroutine[Any, Any, list[Key]]], limit: int) -> int:
+    async def _delete(self, find: Callable[[Tables, int], Coroutine[Any, Any, list[ExecutionKey]]], limit: int) -> int:
         """Delete the executions that `find` returns; return their number."""
         if limit <= 0:
             return 0
@@ -145,10 +150,10 @@ class Pruner:
             await self._change(MergeFires(job, merging))
         return len(merging)
 
-    async def _schedule_expiry(self, job: str, policy: Retention) -> None:
+    async def _schedule_expiry(self, job: str, policy: RetentionPolicy) -> None:
         """Schedule a check for the time at which the job's next execution becomes too old."""
         due: list[int] = []
-        for age, states in ages(policy):
+        for age, states in age_limits(policy):
             if age is not None:
                 first = await self._read(lambda tables, states=states: tables.first_end(job, states))
                 if first is not None:

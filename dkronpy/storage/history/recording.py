@@ -7,33 +7,34 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.storage.history.rules import covers, keeps, merged, outcome
-from dkronpy.storage.history.tables import DayChange, Key, Tables
+from dkronpy.storage.history.rules import covers, day_contribution, merge_records, should_keep_stored
+from dkronpy.storage.history.tables import DayChange, Tables
 
 
 async def write_executions(tables: Tables, executions: Sequence[Execution]) -> None:
     """Write executions as `History.write` describes."""
     if not executions:
         return
-    jobs_with_skips = {execution.job for execution in executions if not execution.state.ran}
+    jobs_with_skips = {execution.job for execution in executions if not execution.state.may_have_run}
     merge_limits = await tables.merge_limits(jobs_with_skips) if jobs_with_skips else {}
     days: list[DayChange] = []
-    changed: dict[Key, Execution] = {}
+    changed: dict[ExecutionKey, Execution] = {}
     if merge_limits:
-        stored = await tables.executions({execution.key for execution in executions})
+        stored = await tables.get_executions({execution.key for execution in executions})
     else:
         # Nothing can need merging, so take the fast path and insert new records without reading first.
         by_key = _resolve_duplicates(executions)
-        added, stored = await tables.add(list(by_key.values()))
+        added, stored = await tables.insert_new(list(by_key.values()))
         if added:
             days = [day for key in added for day in _day_changes(None, by_key[key])]
             executions = [execution for execution in executions if execution.key not in added]
     for new in executions:
         old = stored.get(new.key)
-        if old is not None and keeps(old, new):
+        if old is not None and should_keep_stored(old, new):
             continue
-        if not new.state.ran and new.group <= merge_limits.get(new.job, -1):
+        if not new.state.may_have_run and new.group <= merge_limits.get(new.job, -1):
             # Merging reads the neighbours from the database, so the pending changes must be written first.
             await tables.put(list(changed.values()), days)
             changed.clear()
@@ -43,25 +44,25 @@ async def write_executions(tables: Tables, executions: Sequence[Execution]) -> N
                 continue
             await tables.put([new], _day_changes(old, new))
             await merge_neighbours(tables, new.job, new.group, merge_limits[new.job])
-            stored = await tables.executions({execution.key for execution in executions})
+            stored = await tables.get_executions({execution.key for execution in executions})
             continue
         days += _day_changes(old, new)
         changed[new.key] = stored[new.key] = new
     await tables.put(list(changed.values()), days)
 
 
-def _resolve_duplicates(executions: Sequence[Execution]) -> dict[Key, Execution]:
+def _resolve_duplicates(executions: Sequence[Execution]) -> dict[ExecutionKey, Execution]:
     """Return the record that remains of each key when all are written in order."""
-    by_key: dict[Key, Execution] = {}
+    by_key: dict[ExecutionKey, Execution] = {}
     for new in executions:
         key = new.key
         old = by_key.get(key)
-        if old is None or not keeps(old, new):
+        if old is None or not should_keep_stored(old, new):
             by_key[key] = new
     return by_key
 
 
-async def remove_executions(tables: Tables, keys: Sequence[Key]) -> None:
+async def remove_executions(tables: Tables, keys: Sequence[ExecutionKey]) -> None:
     """Delete executions with their output, and merge skipped or missed fires that have become neighbours."""
     if not keys:
         return
@@ -78,7 +79,7 @@ async def merge_neighbours(tables: Tables, job: str, group: int, merge_limit: in
     """Merge the records before, at and after `group` if they are fires that did not run for the same reason."""
     older: Execution | None = None
     for newer in await tables.neighbours(job, group):
-        combined = merged(older, newer) if older and newer.group <= merge_limit else None
+        combined = merge_records(older, newer) if older and newer.group <= merge_limit else None
         if combined:
             await tables.put([combined])
             await tables.remove([newer.key])
@@ -89,7 +90,7 @@ def _day_changes(old: Execution | None, new: Execution) -> list[DayChange]:
     """Return how the daily counters change when `new` replaces `old`."""
     changes: list[DayChange] = []
     for execution, sign in ((old, -1), (new, 1)):
-        if execution is not None and (counts := outcome(execution)):
+        if execution is not None and (counts := day_contribution(execution)):
             date, success, failed = counts
             changes.append((new.key, date, sign * success, sign * failed))
     return changes

@@ -19,33 +19,33 @@ from dkronpy.storage.history.contract import DayCount
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from dkronpy.storage.history.contract import Query, Retention
+    from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
 
-IDLE = tuple(state for state in State if not state.ran)
-RAN = tuple(state for state in State if state.ran)
-FAILED = tuple(state for state in RAN if state.final and state is not State.SUCCESS)
+NOT_RUN_STATES = tuple(state for state in State if not state.may_have_run)
+RAN_STATES = tuple(state for state in State if state.may_have_run)
+FAILED_STATES = tuple(state for state in RAN_STATES if state.is_final and state is not State.SUCCESS)
 """States that `RetentionPolicy.failed_count` and `failed_age` apply to."""
-ENDED = (State.SUCCESS, *FAILED)
+ENDED_STATES = (State.SUCCESS, *FAILED_STATES)
 """The states that count in the daily statistics."""
-_NOT_FAILED_STATES = tuple(state for state in RAN if state not in FAILED)
+_NOT_FAILED_STATES = tuple(state for state in RAN_STATES if state not in FAILED_STATES)
 
-LOWEST, HIGHEST = -(1 << 63), (1 << 63) - 1
+MIN_INT64, MAX_INT64 = -(1 << 63), (1 << 63) - 1
 _MAX_SPLIT_JOBS = 30
 """A query for up to this many jobs is split into one query per job."""
 
 
-def bounds(query: Query) -> tuple[int, int]:
+def group_bounds(query: ExecutionQuery) -> tuple[int, int]:
     """Return the first and last group that the query allows, as int64. If it allows none, first > last."""
-    since = LOWEST if query.since is None else query.since
-    until = HIGHEST if query.until is None else query.until
+    since = MIN_INT64 if query.since is None else query.since
+    until = MAX_INT64 if query.until is None else query.until
     if query.group is not None:
         since, until = max(since, query.group), min(until, query.group)
-    if since > HIGHEST or until < LOWEST:
+    if since > MAX_INT64 or until < MIN_INT64:
         return 1, 0
-    return max(since, LOWEST), min(until, HIGHEST)
+    return max(since, MIN_INT64), min(until, MAX_INT64)
 
 
-def parts_of(query: Query) -> list[Query]:
+def split_by_job(query: ExecutionQuery) -> list[ExecutionQuery]:
     """Split a query for a few jobs into one query per job, and return any other query unchanged. Each job's own index
     finds its executions faster than a scan of all jobs' executions."""
     if query.jobs is None or query.job is not None or not 0 < len(query.jobs) <= _MAX_SPLIT_JOBS:
@@ -58,43 +58,43 @@ def newest_first(execution: Execution) -> tuple[int, int, str, str]:
     return (-execution.group, -execution.attempt, execution.node, execution.job)
 
 
-def keeps(old: Execution, new: Execution) -> bool:
+def should_keep_stored(old: Execution, new: Execution) -> bool:
     """Return whether the stored record `old` stays when `new`, with the same key, is written."""
-    if new.recalled and old.state in ENDED and old.state is not State.LOST:
+    if new.is_recalled and old.state in ENDED_STATES and old.state is not State.LOST:
         return True  # the store went back to older data, but the history did not
-    return old == new or not replaces(new.state, old.state) or covers(old, new) or _is_incomplete(new, old)
+    return old == new or not may_replace(new.state, old.state) or covers(old, new) or _is_incomplete(new, old)
 
 
 def _is_incomplete(new: Execution, old: Execution) -> bool:
     """Return whether `new` is `old` with fewer details. That happens after a change of leader, if the store had no room
     for the details. The nodes report the execution again, but don't know who ended it."""
-    return new in (old.outline, msgspec.structs.replace(old, ended_by="", spool="", replaced=(), declined=()))
+    return new in (old.without_details, msgspec.structs.replace(old, ended_by="", spool="", replaced=(), declined=()))
 
 
-def replaces(new: State, old: State) -> bool:
+def may_replace(new: State, old: State) -> bool:
     """Return whether a record in state `new` may replace one in state `old` with the same key."""
-    if not old.final:
+    if not old.is_final:
         return True
-    return new.final and (new is not State.LOST or old is State.LOST)
+    return new.is_final and (new is not State.LOST or old is State.LOST)
 
 
-def ended(execution: Execution) -> TimeNs | None:
+def end_time(execution: Execution) -> TimeNs | None:
     """Return the time from which a record's age is measured, or None if the record is not final."""
-    if not execution.state.final:
+    if not execution.state.is_final:
         return None
     return execution.finished or execution.decided or execution.group
 
 
-def deleted(execution: Execution, until: TimeNs) -> bool:
+def is_deleted_until(execution: Execution, until: TimeNs) -> bool:
     """Return whether `History.delete` with this `until` deletes the execution."""
-    return execution.group <= until or (execution.state is State.SKIPPED and (ended(execution) or until) < until)
+    return execution.group <= until or (execution.state is State.SKIPPED and (end_time(execution) or until) < until)
 
 
-def outcome(execution: Execution) -> tuple[str, int, int] | None:
+def day_contribution(execution: Execution) -> tuple[str, int, int] | None:
     """Return the execution's contribution to its UTC day, as (YYYY-MM-DD, successes, failures), or None if it has
     none."""
     state = execution.state
-    if not (state.final and state.ran) or execution.finished is None:
+    if not (state.is_final and state.may_have_run) or execution.finished is None:
         return None
     success = execution.success
     return _format_day(execution.finished // DAY), int(success), int(not success)
@@ -111,13 +111,13 @@ def recent_dates(days: int, today: str) -> list[str]:
     return [(datetime.fromisoformat(today) - timedelta(back)).date().isoformat() for back in reversed(range(days))]
 
 
-def span_of(dates: Sequence[str]) -> tuple[TimeNs, TimeNs]:
+def time_range_of_days(dates: Sequence[str]) -> tuple[TimeNs, TimeNs]:
     """Return the first and the last nanosecond of consecutive UTC days."""
     first, last = (int(datetime.fromisoformat(f"{day}T00:00Z").timestamp()) for day in (dates[0], dates[-1]))
     return first * SECOND, last * SECOND + DAY - 1
 
 
-def counted(dates: Sequence[str], ends: Iterable[tuple[TimeNs, State, int]]) -> list[DayCount]:
+def count_by_day(dates: Sequence[str], ends: Iterable[tuple[TimeNs, State, int]]) -> list[DayCount]:
     """Return the counts of these UTC days. Each item of `ends` is (end time, state, number of executions)."""
     counts: Counter[tuple[str, bool]] = Counter()
     for time, state, number in ends:
@@ -135,7 +135,7 @@ def covers(record: Execution, execution: Execution) -> bool:
     )
 
 
-def merged(older: Execution, newer: Execution) -> Execution | None:
+def merge_records(older: Execution, newer: Execution) -> Execution | None:
     """Merge two neighbouring records of a job. Return None unless both are fires that did not run for the same
     reason."""
     if not _can_merge(older, newer):
@@ -160,7 +160,7 @@ def merged(older: Execution, newer: Execution) -> Execution | None:
 
 def _can_merge(one: Execution, other: Execution) -> bool:
     """Return whether both are fires of the same job that did not run for the same reason."""
-    return one.state in IDLE and _merge_key(one) == _merge_key(other)
+    return one.state in NOT_RUN_STATES and _merge_key(one) == _merge_key(other)
 
 
 def _merge_key(record: Execution) -> tuple[object, ...]:
@@ -177,30 +177,30 @@ def _last_fire(execution: Execution) -> int:
     return max(execution.last, execution.group)
 
 
-def age_of(execution: Execution, retention: Retention) -> DurationNs | None:
+def max_age(execution: Execution, retention: RetentionPolicy) -> DurationNs | None:
     """Return the age up to which the execution is kept, or None if there is no limit."""
-    failed = execution.state in FAILED and retention.failed_age is not None
+    failed = execution.state in FAILED_STATES and retention.failed_age is not None
     return retention.failed_age if failed else retention.age
 
 
-def due(records: Sequence[Execution], retention: Retention) -> TimeNs | None:
+def next_expiry(records: Sequence[Execution], retention: RetentionPolicy) -> TimeNs | None:
     """Return the time after which the first of `records` is too old."""
-    ends = ((ended(record), age_of(record, retention)) for record in records)
+    ends = ((end_time(record), max_age(record, retention)) for record in records)
     return min((end + age for end, age in ends if end is not None and age is not None), default=None)
 
 
-def excess(records: Sequence[Execution], retention: Retention, *, now: TimeNs) -> list[Execution]:
+def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy, *, now: TimeNs) -> list[Execution]:
     """Return the records that `retention` does not keep, in the order in which to delete them. `records` must be all
     records of one job, oldest first.
 
     Skipped and missed fires are only deleted by age. Beyond the count limit they are merged instead."""
     expired: list[tuple[int, int]] = []
     for index, record in enumerate(records):
-        age, end = age_of(record, retention), ended(record)
+        age, end = max_age(record, retention), end_time(record)
         if age is not None and end is not None and end < now - age:
             expired.append((end, index))
     to_delete = {index: None for _, index in sorted(expired)}
-    for count, counted_states, deleted_states in counts(retention):
+    for count, counted_states, deleted_states in count_limits(retention):
         groups = sorted(
             {
                 record.group
@@ -221,22 +221,22 @@ def excess(records: Sequence[Execution], retention: Retention, *, now: TimeNs) -
             total += sizes[group]
             # The newest run with output is always kept.
             if rank and total > retention.size:
-                to_delete |= _select_up_to(group, RAN, records, to_delete)
+                to_delete |= _select_up_to(group, RAN_STATES, records, to_delete)
                 break
     return [records[index] for index in to_delete]
 
 
-def counts(retention: Retention) -> list[tuple[int, Sequence[State], Sequence[State]]]:
+def count_limits(retention: RetentionPolicy) -> list[tuple[int, Sequence[State], Sequence[State]]]:
     """Return the limits on the number of runs: (limit, states counted, states deleted beyond it)."""
     if retention.failed_count is None:
-        return [(retention.count, RAN, RAN)]
-    return [(retention.count, RAN, _NOT_FAILED_STATES), (retention.failed_count, FAILED, FAILED)]
+        return [(retention.count, RAN_STATES, RAN_STATES)]
+    return [(retention.count, RAN_STATES, _NOT_FAILED_STATES), (retention.failed_count, FAILED_STATES, FAILED_STATES)]
 
 
-def ages(retention: Retention) -> list[tuple[DurationNs | None, Sequence[State]]]:
+def age_limits(retention: RetentionPolicy) -> list[tuple[DurationNs | None, Sequence[State]]]:
     """Return the age limits as (limit, states to which it applies)."""
     failed_age = retention.age if retention.failed_age is None else retention.failed_age
-    return [(retention.age, (*_NOT_FAILED_STATES, *IDLE)), (failed_age, FAILED)]
+    return [(retention.age, (*_NOT_FAILED_STATES, *NOT_RUN_STATES)), (failed_age, FAILED_STATES)]
 
 
 def _select_up_to(

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 import msgspec
 
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.history.database import DatabaseHistory, Turns
+from dkronpy.storage.history.database import DatabaseHistory, HistoryWriteQueue
 
 if TYPE_CHECKING:
     from dkronpy.core.model.runs.execution import Execution, OutputChunk
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 C = TypeVar("C")
 
 
-class Connections(Generic[C]):
+class DatabasePool(Generic[C]):
     """Lends at most `limit` connections at a time. `connect` opens a connection if none is idle, and `drop` closes
     it."""
 
@@ -60,7 +60,7 @@ class Connections(Generic[C]):
 # ---- The files for TLS that the URL of a database names.
 
 
-class Names(NamedTuple):
+class TlsOptionNames(NamedTuple):
     """The names of the TLS options in a database's URL. In MongoDB, the certificate's file also holds its key."""
 
     authority: str
@@ -69,10 +69,10 @@ class Names(NamedTuple):
     password: str
 
 
-LIBPQ: Final = Names("sslrootcert", "sslcert", "sslkey", "sslpassword")
+LIBPQ_TLS_OPTIONS: Final = TlsOptionNames("sslrootcert", "sslcert", "sslkey", "sslpassword")
 
 
-def load_files(context: SSLContext, options: Mapping[str, str], names: Names = LIBPQ) -> None:
+def load_tls_files(context: SSLContext, options: Mapping[str, str], names: TlsOptionNames = LIBPQ_TLS_OPTIONS) -> None:
     """Load the CA and the client certificate that the URL's `options` name. Raises ValueError, which names the
     files."""
     used = [names.authority]
@@ -88,7 +88,7 @@ def load_files(context: SSLContext, options: Mapping[str, str], names: Names = L
         raise ValueError(f"can't use {files}: {error}; the agent's user must be able to read them, as PEM") from error
 
 
-def advised(message: str) -> str:
+def add_tls_hint(message: str) -> str:
     """Return an error message, with advice added if the server's certificate was rejected."""
     if "certificate verify failed" not in message.lower():
         return message
@@ -100,18 +100,18 @@ def advised(message: str) -> str:
 M = TypeVar("M")
 
 
-CONNECTIONS: Final = 4
-CONNECT_TIMEOUT: Final = 5.0
-ANSWER_TIMEOUT: Final = 30.0
+MAX_CONNECTIONS: Final = 4
+CONNECT_TIMEOUT_SECONDS: Final = 5.0
+TRANSACTION_TIMEOUT_SECONDS: Final = 30.0
 """The time limit for all statements of one transaction together."""
 
-NO_VIEW: Final = "the history has no view `runs` for queries in SQL, because the database rejects it: %s"
-NO_KEY: Final = (
+NO_VIEW_WARNING: Final = "the history has no view `runs` for queries in SQL, because the database rejects it: %s"
+NO_PRIMARY_KEY_WARNING: Final = (
     "a table of the history has no primary key, which replication may need, because the database rejects it: %s"
 )
 
 
-def outstanding(migrations: Sequence[M], version: int) -> Sequence[M]:
+def pending_migrations(migrations: Sequence[M], version: int) -> Sequence[M]:
     """Return the migrations that a schema of `version` lacks. Raises HistoryError if the schema is newer."""
     if version > len(migrations):
         raise HistoryError(
@@ -121,7 +121,7 @@ def outstanding(migrations: Sequence[M], version: int) -> Sequence[M]:
     return migrations[version:]
 
 
-class HistoryAway(HistoryError):
+class HistoryUnavailableError(HistoryError):
     """The server can't be reached, or the connection broke."""
 
 
@@ -133,8 +133,8 @@ class ServerHistory(DatabaseHistory, Generic[C]):
 
     def __init__(self, output_limit: OutputLimit) -> None:
         super().__init__(output_limit)
-        self._write_queue = Turns(self._record_all)
-        self._connections = Connections(self._connect_and_migrate, self._drop, CONNECTIONS)
+        self._write_queue = HistoryWriteQueue(self._record_all)
+        self._connections = DatabasePool(self._connect_and_migrate, self._drop, MAX_CONNECTIONS)
         self._migration_lock = asyncio.Lock()
         self._migrated = False
 
@@ -152,7 +152,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
     @abstractmethod
     def _tables(self, connection: C) -> Tables: ...
 
-    def _reading(self, connection: C) -> AbstractAsyncContextManager[None]:
+    def _read_context(self, connection: C) -> AbstractAsyncContextManager[None]:
         """Return the context for work that only reads."""
         return nullcontext()
 
@@ -164,7 +164,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
     async def _commit(self, connection: C) -> None: ...
 
     @abstractmethod
-    def _translated(self, error: Exception) -> Exception:
+    def _translate_error(self, error: Exception) -> Exception:
         """Return the HistoryError for an error of the database, and any other error unchanged."""
 
     async def open(self) -> None:
@@ -172,7 +172,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         try:
             async with self._connections.use():
                 pass
-        except HistoryAway as error:
+        except HistoryUnavailableError as error:
             log.warning("can't reach the history yet, trying again when it is needed: %s", error)
         except BaseException:
             await self.close()
@@ -186,7 +186,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
     async def _connect_and_migrate(self) -> C:
         connection: Any = None
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT):
+            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 connection = await self._connect()
             async with self._migration_lock:
                 if not self._migrated:
@@ -195,7 +195,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         except Exception as error:
             if connection is not None:
                 self._drop(connection)
-            translated = self._translated(error)
+            translated = self._translate_error(error)
             if translated is error and isinstance(error, ValueError):
                 translated = HistoryError(f"can't open the history: {error}")
             if translated is error:
@@ -206,14 +206,14 @@ class ServerHistory(DatabaseHistory, Generic[C]):
     async def _run_with_retry(self, work: Work[T], *, writing: bool) -> T:
         try:
             return await self._run_once(work, writing=writing)
-        except HistoryAway:
+        except HistoryUnavailableError:
             return await self._run_once(work, writing=writing)
 
     async def _run_once(self, work: Work[T], *, writing: bool) -> T:
         try:
-            async with self._connections.use() as connection, asyncio.timeout(ANSWER_TIMEOUT):
+            async with self._connections.use() as connection, asyncio.timeout(TRANSACTION_TIMEOUT_SECONDS):
                 if not writing:
-                    async with self._reading(connection):
+                    async with self._read_context(connection):
                         return await work(self._tables(connection))
                 await self._begin(connection)
                 result = await work(self._tables(connection))
@@ -222,7 +222,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         except msgspec.MsgspecError as error:
             raise HistoryError(f"a record of the history is damaged: {error}; restore a copy") from error
         except Exception as error:
-            translated = self._translated(error)
+            translated = self._translate_error(error)
             if translated is error:
                 raise
             raise translated from error
@@ -232,9 +232,9 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         return await self._run_with_retry(work, writing=False)
 
     async def _write(self, work: Work[T]) -> T:
-        return await self._write_queue.do(lambda: self._run_with_retry(work, writing=True))
+        return await self._write_queue.run(lambda: self._run_with_retry(work, writing=True))
 
-    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._write_queue.write(executions, chunks)
 
     async def _record_all(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:

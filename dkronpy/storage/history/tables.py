@@ -9,19 +9,19 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
-from dkronpy.core.model.nodes.order import Key as Key  # MOVED
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.contract import LOOKED_AT, AuditLog, DayCount, Position, Query
-from dkronpy.storage.history.rules import LOWEST
+from dkronpy.storage.history.contract import SCAN_PAGE_EXECUTIONS, AuditLog, DayCount, ExecutionQuery, PagePosition
+from dkronpy.storage.history.rules import MIN_INT64
 from dkronpy.storage.history.text import Needle
 
 T = TypeVar("T")
 
 Piece = tuple[int, bytes]
 """A stored part of an execution's output, as (offset, bytes). The pieces of one output do not overlap."""
-DayChange = tuple[Key, str, int, int]
+DayChange = tuple[ExecutionKey, str, int, int]
 """The change of a day's counters when an execution is written: (key, YYYY-MM-DD, successes, failures)."""
 
 
@@ -36,12 +36,12 @@ class Extent(NamedTuple):
         return self.start + self.length
 
 
-class Indexed(NamedTuple):
+class IndexProgress(NamedTuple):
     """The progress of one pass that maintains the text search index (see `sql/indexed_tables.py`)."""
 
-    filled: int = LOWEST
+    rebuilt_until: int = MIN_INT64
     """The invalidated blocks up to this group have been rebuilt."""
-    swept: int = LOWEST
+    checked_until: int = MIN_INT64
     """The blocks up to this group have been checked for deleted runs."""
 
 
@@ -51,51 +51,53 @@ class Tables(ABC):
     A job's merge limit is the newest group up to which neighbouring skipped or missed fires are merged into one
     record."""
 
-    acts: AuditLog
+    audit_log: AuditLog
 
     # ---- executions
 
     @abstractmethod
-    async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
+    async def get_executions(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution]:
         """Return the stored executions with these keys."""
 
     @abstractmethod
-    async def find(self, external_id: str) -> list[Execution]:
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
         """Return the executions with this id in the system that ran them, in any order."""
 
     @abstractmethod
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         """Insert or replace executions, and add to the daily counters. The keys are distinct."""
 
-    async def add(self, executions: Sequence[Execution]) -> tuple[set[Key], dict[Key, Execution]]:
+    async def insert_new(
+        self, executions: Sequence[Execution]
+    ) -> tuple[set[ExecutionKey], dict[ExecutionKey, Execution]]:
         """Insert the new executions, if this database can do that faster than reading first. Return the inserted keys,
         and the stored records of the other executions. The keys are distinct."""
-        return set(), await self.executions([execution.key for execution in executions])
+        return set(), await self.get_executions([execution.key for execution in executions])
 
     @abstractmethod
-    async def remove(self, keys: Sequence[Key]) -> None:
+    async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         """Delete executions and their output."""
 
     @abstractmethod
-    async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
+    async def read_page(self, query: ExecutionQuery, after: PagePosition | None, limit: int) -> list[Execution]:
         """Return the first `limit` executions that match and come after a position."""
 
-    async def suspects(
-        self, query: Query, text: Needle, after: Position | None
-    ) -> tuple[list[Execution], Position | None]:
+    async def find_text_candidates(
+        self, query: ExecutionQuery, text: Needle, after: PagePosition | None
+    ) -> tuple[list[Execution], PagePosition | None]:
         """Scan the next executions. Return the candidates whose output may contain `text`, in order, and the position
         of the last scanned execution, which is None at the end."""
-        page = await self.page(query, after, LOOKED_AT)
-        last = page[-1] if len(page) == LOOKED_AT else None
-        return page, None if last is None else Position(last.group, last.attempt, last.node, last.job)
+        page = await self.read_page(query, after, SCAN_PAGE_EXECUTIONS)
+        last = page[-1] if len(page) == SCAN_PAGE_EXECUTIONS else None
+        return page, None if last is None else PagePosition(last.group, last.attempt, last.node, last.job)
 
-    async def index(self, done: Indexed) -> tuple[Indexed, bool]:
+    async def update_text_index(self, progress: IndexProgress) -> tuple[IndexProgress, bool]:
         """Add a few hundred outputs to the text search index, if there is one. Return the progress, and whether more
         outputs remain."""
-        return done, False
+        return progress, False
 
     @abstractmethod
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         """Return the number of executions that match."""
 
     @abstractmethod
@@ -108,50 +110,50 @@ class Tables(ABC):
 
     # ---- output
 
-    async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
+    async def begin_outputs(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> set[ExecutionKey]:
         """Insert the pieces of outputs that are not stored yet, if this database can do that faster than reading first.
         Return the keys of the inserted outputs."""
         return set()
 
     @abstractmethod
-    async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
+    async def last_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Extent]:
         """Return the extent of each output's last piece."""
 
     @abstractmethod
-    async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
+    async def extents(self, key: ExecutionKey, begin: int, end: int) -> list[Extent]:
         """Return the extents of the pieces that overlap [begin, end), in order. The first may end before `begin`."""
 
     @abstractmethod
-    async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
+    async def pieces(self, key: ExecutionKey, begin: int, end: int) -> list[Piece]:
         """Return the pieces that overlap [begin, end), in order. The first may end before `begin`."""
 
     @abstractmethod
-    async def next_start(self, key: Key, offset: int) -> int:
+    async def next_start(self, key: ExecutionKey, offset: int) -> int:
         """Return the start of the first piece that begins after `offset`. Such a piece must exist."""
 
     @abstractmethod
-    async def append(self, key: Key, start: int, data: bytes) -> None:
+    async def append(self, key: ExecutionKey, start: int, data: bytes) -> None:
         """Add bytes to the end of the piece that begins at `start`."""
 
     @abstractmethod
-    async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None: ...
+    async def insert_pieces(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> None: ...
 
     @abstractmethod
-    async def trim(self, key: Key, kept_from: int) -> None:
+    async def trim(self, key: ExecutionKey, kept_from: int) -> None:
         """Delete the pieces that end at or before `kept_from`."""
 
     @abstractmethod
-    async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
+    async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         """Return each output's size and the pieces that hold its last bytes, as many as `lengths` says, in order."""
 
     # ---- counters, merge limits and statistics
 
     @abstractmethod
-    async def days(self, first: str, last: str) -> list[DayCount]:
+    async def daily_counts(self, first: str, last: str) -> list[DayCount]:
         """Return the stored counters of these days."""
 
     @abstractmethod
-    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
         """Count the executions of these jobs that ended between two times (inclusive), by UTC day and state. Each item
         is (any time in the day, state, count)."""
 
@@ -167,19 +169,19 @@ class Tables(ABC):
         """Delete the merge limit of each of these jobs that has no executions left."""
 
     @abstractmethod
-    async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> list[JobStatistics]:
         """Return the statistics of these jobs, in any order."""
 
     @abstractmethod
-    async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
+    async def list_statistics(self, after: str, limit: int) -> list[JobStatistics]:
         """Return the statistics of the first `limit` jobs whose names follow `after` in byte order."""
 
     @abstractmethod
-    async def put_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         """Insert or replace statistics. The jobs are distinct."""
 
     @abstractmethod
-    async def remove_figures(self, job: str) -> None: ...
+    async def remove_statistics(self, job: str) -> None: ...
 
     # ---- retention: each state is searched in its own range of an index
 
@@ -192,11 +194,15 @@ class Tables(ABC):
         """Return the group that has `number` newer groups, counting only groups with an execution in `states`."""
 
     @abstractmethod
-    async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
+    async def oldest_keys(
+        self, job: str, states: Collection[State] | None, until: int, limit: int
+    ) -> list[ExecutionKey]:
         """Return at most `limit` executions in `states` (None: any) with group <= `until`, the oldest of each state."""
 
     @abstractmethod
-    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+    async def keys_ended_before(
+        self, job: str, states: Collection[State], before: TimeNs, limit: int
+    ) -> list[ExecutionKey]:
         """Return at most `limit` executions in `states` that ended before a time, the oldest of each state."""
 
     @abstractmethod
@@ -204,7 +210,7 @@ class Tables(ABC):
         """Return the time at which the first execution in `states` ended."""
 
     @abstractmethod
-    async def over_size(self, job: str, size: int, limit: int) -> int | None:
+    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         """Return the newest group that no longer fits: its output and that of all newer groups exceed `size` bytes,
         counting at most `limit` for each execution. The newest group with output always fits."""
 

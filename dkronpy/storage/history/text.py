@@ -7,7 +7,7 @@ from itertools import groupby
 import msgspec
 
 
-def folded(data: bytes) -> bytes:
+def fold_case(data: bytes) -> bytes:
     """Convert UTF-8 to lower case. Bytes that are not valid UTF-8 stay as they are."""
     # Which of the two sigmas `lower` chooses depends on the next letter.
     return data.decode(errors="surrogateescape").lower().replace("ς", "σ").encode(errors="surrogateescape")
@@ -17,7 +17,7 @@ def contains_any_case(data: bytes, text: bytes) -> bool:
     """Return whether `data` contains `text` in any case. `text` must be a result of `fold_case`."""
     if text.isascii() or data.isascii():
         return text in data.lower()  # much faster than decoding
-    return text in folded(data)
+    return text in fold_case(data)
 
 
 class Needle(msgspec.Struct, frozen=True):
@@ -28,18 +28,18 @@ class Needle(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, text: str, *, any_case: bool) -> Needle:
-        return cls(folded(text.encode()) if any_case else text.encode(), any_case)
+        return cls(fold_case(text.encode()) if any_case else text.encode(), any_case)
 
     def is_in(self, output: bytes) -> bool:
         return contains_any_case(output, self.data) if self.any_case else self.data in output
 
     @property
-    def longest(self) -> int:
+    def max_match_bytes(self) -> int:
         """The maximum size of a match. A capital letter can have three times as many bytes as its lower-case form."""
         return len(self.data) * (3 if self.any_case else 1)
 
     @property
-    def clue(self) -> bytes:
+    def searchable_part(self) -> bytes:
         """The longest part of the text that a database can find if it only folds the case of ASCII. It may be empty."""
         if not self.any_case:
             return self.data

@@ -12,10 +12,10 @@ from contextlib import suppress
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
-from dkronpy.storage.store.contract import StoreError, Unavailable
+from dkronpy.storage.store.contract import StoreError, StoreUnavailableError
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, client_context
 
 if TYPE_CHECKING:
     import ssl
@@ -28,16 +28,16 @@ log = logging.getLogger(__name__)
 # ---- Endpoints and TLS files from the settings.
 
 
-def split_machines(access: StoreAccess, store: str, default_port: int) -> tuple[list[str], bool]:
+def parse_endpoints(access: StoreAccess, store: str, default_port: int) -> tuple[list[str], bool]:
     """Return each endpoint as `host:port`, and whether to use TLS, which an https URL or a TLS file turns on. `store`
     is the store's name in messages. Raises ValueError if an endpoint is invalid or there is none."""
-    if not access.machines:
+    if not access.endpoints:
         raise ValueError(f"{store} needs at least one address: write it as host:port")
-    split = [split_machine(endpoint, store, default_port) for endpoint in access.machines]
+    split = [parse_endpoint(endpoint, store, default_port) for endpoint in access.endpoints]
     return [address for address, _ in split], any(tls for _, tls in split) or any(access.tls_files)
 
 
-def split_machine(endpoint: str, store: str, default_port: int) -> tuple[str, bool]:
+def parse_endpoint(endpoint: str, store: str, default_port: int) -> tuple[str, bool]:
     """Return an endpoint as `host:port`, and whether it was written as an https URL. Raises ValueError."""
     scheme, separator, rest = endpoint.partition("://")
     address = (rest if separator else scheme).rstrip("/")
@@ -51,15 +51,15 @@ def split_machine(endpoint: str, store: str, default_port: int) -> tuple[str, bo
         ) from None
 
 
-def tls_context(
+def create_tls_context(
     store: str, access: StoreAccess, make: Callable[[str, TlsFiles], ssl.SSLContext] = client_context
 ) -> ssl.SSLContext:
     """Return the TLS context for the store named `store`. Raises StoreUnavailableError for a file that can't be
     used."""
     try:
         return make(store, TlsFiles(*access.tls_files))
-    except UnusableFile as error:
-        raise Unavailable(str(error)) from error
+    except UnusableTlsFileError as error:
+        raise StoreUnavailableError(str(error)) from error
 
 
 def connect_timeout(seconds: float, endpoint_count: int) -> float:
@@ -74,29 +74,29 @@ _FIRST_RETRY_SECONDS: Final = 0.05
 _MAX_RETRY_SECONDS: Final = 1.0
 
 
-class Retry:
+class WatchRetry:
     """Spaces out a watch's retries, and gives up `timeout_seconds` after the first of consecutive failures."""
 
     def __init__(self, timeout_seconds: float, closing: asyncio.Event) -> None:
         self._timeout_seconds = timeout_seconds
         self._closing = closing
         self._backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
-        self.succeeded()
+        self.reset()
 
-    def succeeded(self) -> None:
+    def reset(self) -> None:
         self._failing_since: float | None = None
         self._backoff.reset()
 
-    async def failed(self, error: Unavailable) -> None:
+    async def wait_after(self, error: StoreUnavailableError) -> None:
         """Wait until the next attempt is due. Raises StoreUnavailableError if the store is closing or the time is
         up."""
         if self._failing_since is None:
             self._failing_since = time.monotonic()
             log.debug("a watch was interrupted, retrying: %s", error)
         if self._closing.is_set():
-            raise Unavailable("the store is closed") from error
+            raise StoreUnavailableError("the store is closed") from error
         if time.monotonic() - self._failing_since >= self._timeout_seconds:
-            raise Unavailable(f"a watch could not resume for {self._timeout_seconds:g} s: {error}") from error
+            raise StoreUnavailableError(f"a watch could not resume for {self._timeout_seconds:g} s: {error}") from error
         with suppress(TimeoutError):
             async with asyncio.timeout(self._backoff.next_delay()):
                 await self._closing.wait()
@@ -104,12 +104,12 @@ class Retry:
 
 # ---- Failover: all calls share a connection to one endpoint. When it fails, the next endpoint takes over.
 
-STEADY: Final = 60.0
+STABLE_CONNECTION_SECONDS: Final = 60.0
 """A new connection is logged at the level INFO only if the previous connection was made this long ago. Otherwise a
 store that refuses every call would fill the log."""
 
 
-class Failure(Enum):
+class CallFailureKind(Enum):
     """What a failed call means for the caller."""
 
     RETRY = "retry"
@@ -122,21 +122,21 @@ class Failure(Enum):
     """The store may or may not have carried out the call."""
 
 
-class Connection(Protocol):
+class StoreConnection(Protocol):
     @property
-    def machine(self) -> object:
+    def endpoint(self) -> object:
         """The endpoint's address, for the log."""
         ...
 
     @property
-    def usable(self) -> bool: ...
+    def is_usable(self) -> bool: ...
 
     def retire(self, reason: str, /) -> None:
         """Accept no more calls. Calls under way may still be answered."""
         ...
 
 
-C = TypeVar("C", bound=Connection)
+C = TypeVar("C", bound=StoreConnection)
 M = TypeVar("M")
 
 
@@ -149,7 +149,7 @@ class Failover(ABC, Generic[M, C]):
         self._endpoint_index = 0
         """The position in the list of endpoints. It only grows, so it is used modulo the length of the list."""
         self._current: C | None = None
-        self._connecting: asyncio.Task[C | Unavailable] | None = None
+        self._connecting: asyncio.Task[C | StoreUnavailableError] | None = None
         self._closed = False
         self._connected_at = float("-inf")
         """The monotonic time at which the newest connection was made."""
@@ -162,22 +162,22 @@ class Failover(ABC, Generic[M, C]):
         """Return the connection that all calls share. Raises StoreUnavailableError after trying every endpoint."""
         current = self._current
         if current is not None:
-            if current.usable:
+            if current.is_usable:
                 return current
-            self.leave(current, "it was closed")
+            self.fail_over(current, "it was closed")
         if self._connecting is None:
             self._connecting = asyncio.create_task(self._connect_to_any())
         # All callers wait for the same attempt, so cancelling one caller must not cancel the attempt.
         connection = await asyncio.shield(self._connecting)
-        if isinstance(connection, Unavailable):
-            raise Unavailable(str(connection))  # each waiting task needs its own copy
+        if isinstance(connection, StoreUnavailableError):
+            raise StoreUnavailableError(str(connection))  # each waiting task needs its own copy
         return connection
 
-    def leave(self, connection: C, reason: str) -> None:
+    def fail_over(self, connection: C, reason: str) -> None:
         """Use the next endpoint from now on, unless another call has already replaced `connection`."""
         if connection is not self._current:
             return
-        log.debug("giving up the connection to %s at %s: %s", self._store, connection.machine, reason)
+        log.debug("giving up the connection to %s at %s: %s", self._store, connection.endpoint, reason)
         self._current = None
         self._endpoint_index += 1
         connection.retire(reason)
@@ -189,30 +189,30 @@ class Failover(ABC, Generic[M, C]):
             await self._connecting
         self._current = None
 
-    async def _connect_to_any(self) -> C | Unavailable:
+    async def _connect_to_any(self) -> C | StoreUnavailableError:
         reasons: list[str] = []
         try:
             for index in range(self._endpoint_index, self._endpoint_index + len(self._endpoints)):
                 if self._closed:
-                    return Unavailable("the store is closed")
+                    return StoreUnavailableError("the store is closed")
                 endpoint = self._endpoints[index % len(self._endpoints)]
                 try:
                     connection = await self._connect(endpoint)
-                except Unavailable as error:
+                except StoreUnavailableError as error:
                     reasons.append(f"{endpoint}: {error}")
                 else:
-                    was_stable = time.monotonic() - self._connected_at >= STEADY
+                    was_stable = time.monotonic() - self._connected_at >= STABLE_CONNECTION_SECONDS
                     log.log(
                         logging.INFO if was_stable else logging.DEBUG, "connected to %s at %s", self._store, endpoint
                     )
                     self._endpoint_index, self._current, self._connected_at = index, connection, time.monotonic()
                     return connection
-            return Unavailable(f"{self._store} can't be reached: {'; '.join(reasons)}")
+            return StoreUnavailableError(f"{self._store} can't be reached: {'; '.join(reasons)}")
         finally:
             self._connecting = None
 
 
-async def failing(endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]]) -> dict[str, str]:
+async def find_failing_endpoints(endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]]) -> dict[str, str]:
     """Probe all endpoints at once, and return a message for each failing endpoint, as `Store.failing_members` does.
     `diagnose` returns why an endpoint does not work, or an empty string if it works."""
     if len(endpoints) < 2:
@@ -231,11 +231,11 @@ async def failing(endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]
 # transaction. On a slow store the leader always has something to write, and no other server would ever succeed.
 # Therefore a server pauses after a slow transaction, which lets the other servers write.
 
-SLOW: Final = 0.4
-ROUNDS: Final = 10
+SLOW_TRANSACTION_SECONDS: Final = 0.4
+COMMIT_TIMEOUT_FACTOR: Final = 10
 """While the store responds, a commit may wait for other commits for this many times the timeout of a call."""
 _LEADER_PAUSE_SECONDS: Final = 0.3
-LEADS: Final = 15.0
+ASSUME_LEADER_SECONDS: Final = 15.0
 """A server counts as the leader for this long after it has tried to renew the leader's lease."""
 
 
@@ -248,30 +248,30 @@ class WriteTurns:
         self._renewed_at = float("-inf")
         self._renewal: asyncio.Future[int] | None = None
         self._renewal_started = asyncio.Event()
-        self.took = 0.0
+        self.last_duration_seconds = 0.0
         """The duration of this server's newest successful transaction."""
 
     @property
-    def leads(self) -> bool:
-        return self._clock() - self._renewed_at < LEADS
+    def is_leader(self) -> bool:
+        return self._clock() - self._renewed_at < ASSUME_LEADER_SECONDS
 
-    def renewing(self, outcome: asyncio.Future[int]) -> None:
+    def record_renewal(self, outcome: asyncio.Future[int]) -> None:
         """Record that this server is renewing the leader's lease. `outcome` is done when that commit has ended."""
         self._renewed_at, self._renewal = self._clock(), outcome
         self._renewal_started.set()
 
-    async def after_own(self, seconds: float) -> None:
+    async def pause_after_write(self, seconds: float) -> None:
         """Pause if necessary after a successful transaction that took `seconds`. The leader doesn't pause after a
         single slow transaction, or while a lease renewal is waiting. Another server's pause ends when it becomes the
         leader."""
-        previous, self.took = self.took, seconds
-        if seconds < SLOW or (self._renewal is not None and not self._renewal.done()):
+        previous, self.last_duration_seconds = self.last_duration_seconds, seconds
+        if seconds < SLOW_TRANSACTION_SECONDS or (self._renewal is not None and not self._renewal.done()):
             return
-        if not self.leads:
+        if not self.is_leader:
             self._renewal_started.clear()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._renewal_started.wait(), 2 * _LEADER_PAUSE_SECONDS)
-        elif previous >= SLOW:
+        elif previous >= SLOW_TRANSACTION_SECONDS:
             await asyncio.sleep(_LEADER_PAUSE_SECONDS)
 
 

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 # Keys are text, values are bytes. Every change gives its key a new revision. Revisions grow with every commit of the
 # store and never repeat, even if a key is deleted and created again.
 
-MAX_PARTS = 60
+MAX_COMMIT_PARTS = 60
 """The number of guards plus operations in one commit that every store accepts. Consul allows 64, DynamoDB 100."""
-MAX_BYTES = 350_000
+MAX_COMMIT_BYTES = 350_000
 """The total size of keys and values in one commit that every store accepts. A request to Consul may have 512 kB, and
 base64 makes the values in it a third larger."""
 
@@ -29,7 +29,7 @@ class StoreError(Exception):
     """Base class of a store's errors."""
 
 
-class Conflict(StoreError):
+class StoreConflictError(StoreError):
     """A guard did not hold, and nothing was written. `key` is the key of the first such guard."""
 
     def __init__(self, key: str) -> None:
@@ -37,27 +37,27 @@ class Conflict(StoreError):
         self.key = key
 
 
-class Unavailable(StoreError):
+class StoreUnavailableError(StoreError):
     """The store can't be reached or answered with an error. Nothing was written."""
 
 
-class OutcomeUnknown(StoreError):
+class OutcomeUnknownError(StoreError):
     """The store did not answer a commit. The commit may or may not have been written."""
 
 
-class StoreFull(StoreError):
+class StoreFullError(StoreError):
     """The store's disk or quota is full. Nothing was written."""
 
 
-class TooLarge(StoreError):
+class CommitTooLargeError(StoreError):
     """The commit exceeds `Store.max_parts` or `MAX_COMMIT_BYTES`. Nothing was written."""
 
 
-class Compacted(StoreError):
+class CompactedError(StoreError):
     """The store no longer keeps the changes that a watch needs. List the keys again, then watch from that revision."""
 
 
-class Entry(msgspec.Struct, frozen=True, gc=False):
+class StoreEntry(msgspec.Struct, frozen=True, gc=False):
     """A key's value and the revision of its last change."""
 
     key: str
@@ -68,12 +68,12 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 class Page(msgspec.Struct, frozen=True, gc=False):
     """A part of a listing in key order, read at `revision`. `more` is true if further keys follow the last entry."""
 
-    entries: tuple[Entry, ...]
+    entries: tuple[StoreEntry, ...]
     revision: int
     more: bool
 
 
-class Event(msgspec.Struct, frozen=True, gc=False):
+class StoreEvent(msgspec.Struct, frozen=True, gc=False):
     """A changed key: its new value, or None if it was deleted."""
 
     key: str
@@ -93,7 +93,7 @@ class Put(msgspec.Struct, frozen=True, gc=False):
     value: bytes
 
 
-class Renewal(Put, frozen=True, gc=False):
+class LeaseRenewal(Put, frozen=True, gc=False):
     """The put that renews the leader's lease. A store that queues commits lets this commit skip the queue."""
 
 
@@ -106,23 +106,23 @@ class Delete(msgspec.Struct, frozen=True, gc=False):
 Operation = Put | Delete
 
 
-def renews(operations: Sequence[Operation]) -> bool:
+def is_lease_renewal(operations: Sequence[Operation]) -> bool:
     """Return whether a commit renews the leader's lease. Such a commit has no other operation."""
-    return len(operations) == 1 and isinstance(operations[0], Renewal)
+    return len(operations) == 1 and isinstance(operations[0], LeaseRenewal)
 
 
-def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_PARTS) -> None:
+def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_COMMIT_PARTS) -> None:
     """Raise CommitTooLargeError if a commit exceeds the limits. Raise ValueError if two of its operations have the same
     key, or a key is not valid Unicode."""
     if (parts := len(guards) + len(operations)) > max_parts:
-        raise TooLarge(f"a commit may have at most {max_parts} guards and operations; this one has {parts}")
+        raise CommitTooLargeError(f"a commit may have at most {max_parts} guards and operations; this one has {parts}")
     keys = [operation.key for operation in operations]
     size = len("".join([*keys, *[guard.key for guard in guards]]).encode())
     size += sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
-    if size > MAX_BYTES:
+    if size > MAX_COMMIT_BYTES:
         largest = max((o for o in operations if isinstance(o, Put)), key=lambda put: len(put.value), default=None)
         detail = "" if largest is None else f", {len(largest.value)} of them in {largest.key}"
-        raise TooLarge(f"a commit may have at most {MAX_BYTES} bytes; this one has {size}{detail}")
+        raise CommitTooLargeError(f"a commit may have at most {MAX_COMMIT_BYTES} bytes; this one has {size}{detail}")
     if len(set(keys)) != len(keys):
         raise ValueError("a commit names a key twice")
 
@@ -130,7 +130,7 @@ def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_par
 class Store(ABC):
     """A connection to a store. Tasks of one event loop can use it concurrently."""
 
-    max_parts: int = MAX_PARTS
+    max_parts: int = MAX_COMMIT_PARTS
     """The maximum number of guards plus operations in one commit, at least `MAX_COMMIT_PARTS`. It is known once the
     store is open, but may fall later. A commit that exceeds it raises CommitTooLargeError."""
 
@@ -143,10 +143,10 @@ class Store(ABC):
         """Finish accepted commits, end open watches and release everything."""
 
     @abstractmethod
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         """Return the key's newest committed value. Raises StoreUnavailableError."""
 
-    async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
         """Return the newest committed value of each key, in the order of `keys`. Raises StoreUnavailableError."""
         return await asyncio.gather(*map(self.get, keys))
 
@@ -157,7 +157,7 @@ class Store(ABC):
         nothing. Raises StoreUnavailableError."""
 
     @abstractmethod
-    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         """Yield all changes of keys under `prefix` after `revision`: in order, without gaps, each once. A batch holds
         one or several whole commits. The watch resumes by itself after a lost connection. Raises CompactedError if
         `revision` is too old, and StoreUnavailableError if the store is closed or stays unavailable for too long."""
@@ -189,7 +189,7 @@ async def list_pages(store: Store, prefix: str, *, after: str = "", page_size: i
         after = page.entries[-1].key
 
 
-async def list_all(store: Store, prefix: str, *, after: str = "", page_size: int = 1000) -> list[Entry]:
+async def list_all(store: Store, prefix: str, *, after: str = "", page_size: int = 1000) -> list[StoreEntry]:
     """Return all entries under `prefix` whose keys follow `after`. They may be read at different revisions."""
     pages = list_pages(store, prefix, after=after, page_size=page_size)
     return [entry async for page in pages for entry in page.entries]
@@ -203,13 +203,15 @@ def operation_bytes(operation: Operation) -> int:
     return key_bytes(operation.key) + (len(operation.value) if isinstance(operation, Put) else 0)
 
 
-MOST: Final = MAX_PARTS - 10
+MAX_BATCH_OPERATIONS: Final = MAX_COMMIT_PARTS - 10
 """The number of operations in a batch. The rest of the commit's limit is reserved for guards."""
 _RESERVED_GUARD_BYTES: Final = 1000
 
 
-def batches(
-    operations: Iterable[Operation], max_operations: int = MOST, max_bytes: int = MAX_BYTES - _RESERVED_GUARD_BYTES
+def split_into_commits(
+    operations: Iterable[Operation],
+    max_operations: int = MAX_BATCH_OPERATIONS,
+    max_bytes: int = MAX_COMMIT_BYTES - _RESERVED_GUARD_BYTES,
 ) -> list[list[Operation]]:
     """Return the operations in batches that each fit into one commit. The defaults leave room for a few guards."""
     batches: list[list[Operation]] = []
@@ -232,7 +234,7 @@ class StoreAccess:
     """The settings for connecting to a store that several servers share. The files are for TLS. `sentinel_password` is
     for Redis Sentinels that don't accept the store's own user and password."""
 
-    machines: Sequence[str]
+    endpoints: Sequence[str]
     _: KW_ONLY
     user: str = ""
     password: str = field(default="", repr=False)
@@ -243,7 +245,7 @@ class StoreAccess:
     key_file: Path | None = None
     timeout: float = 2.5
     """Roughly how many seconds one attempt of a call may take. The default lets a commit of 2 s succeed."""
-    patience: float = 10.0
+    resume_timeout: float = 10.0
     """For how many seconds an interrupted watch tries to resume before it raises StoreUnavailableError."""
 
     @property

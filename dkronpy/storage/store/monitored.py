@@ -10,21 +10,21 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.storage.store.contract import OutcomeUnknown, Store, StoreFull, Unavailable
+from dkronpy.storage.store.contract import OutcomeUnknownError, Store, StoreFullError, StoreUnavailableError
 from dkronpy.util.periodic import run_periodically
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from dkronpy.storage.store.contract import Entry, Event, Guard, Operation, Page
+    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreEntry, StoreEvent
 
 log = logging.getLogger(__name__)
 
-CALM: Final = 10.0
+RECOVERY_SECONDS: Final = 10.0
 """The store has recovered when no call fails for this long after a successful call. One success is not enough, because
 a store that throttles or denies a permission still answers some calls."""
-ROLL_CALL: Final = 15.0
-_OUTAGE_ERRORS: Final = (Unavailable, OutcomeUnknown, StoreFull)
+MEMBER_CHECK_INTERVAL_SECONDS: Final = 15.0
+_OUTAGE_ERRORS: Final = (StoreUnavailableError, OutcomeUnknownError, StoreFullError)
 
 
 class MonitoredStore(Store):
@@ -34,7 +34,7 @@ class MonitoredStore(Store):
         self._store = store
         self.failure: str | None = None
         """The newest error while the store does not work, else None."""
-        self.members_failing: Mapping[str, str] = {}
+        self.member_failures: Mapping[str, str] = {}
         """The newest result of the wrapped store's `failing_members`."""
         self._failing_since = 0.0
         self._failure_count = 0
@@ -58,11 +58,11 @@ class MonitoredStore(Store):
         self._cancel_recovery_timer()
         await self._store.close()
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         with self._track_outcome():
             return await self._store.get(key)
 
-    async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
         with self._track_outcome():
             return await self._store.get_all(keys)
 
@@ -81,7 +81,7 @@ class MonitoredStore(Store):
         self._record_success()
         return revision
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event]]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         with self._track_outcome():
             async for events in self._store.watch(prefix, revision):
                 self._record_success()
@@ -89,19 +89,19 @@ class MonitoredStore(Store):
 
     async def watch_members(self) -> None:
         """Keep `member_failures` up to date until the task is cancelled. The store must be open."""
-        await run_periodically(self._check_members, ROLL_CALL)
+        await run_periodically(self._check_members, MEMBER_CHECK_INTERVAL_SECONDS)
 
     async def _check_members(self) -> None:
         try:
             failures = await self._store.failing_members()
-        except (Unavailable, OSError) as error:
+        except (StoreUnavailableError, OSError) as error:
             log.debug("can't ask the store about its members: %s", error)
             return
-        for member in sorted(failures.keys() - self.members_failing.keys()):
+        for member in sorted(failures.keys() - self.member_failures.keys()):
             log.warning("%s", failures[member])
-        if self.members_failing and not failures:
+        if self.member_failures and not failures:
             log.info("all members of the store work again")
-        self.members_failing = failures
+        self.member_failures = failures
 
     @contextmanager
     def _track_outcome(self) -> Generator[None]:
@@ -124,7 +124,7 @@ class MonitoredStore(Store):
 
     def _record_success(self) -> None:
         if self.failure is not None and self._recovery_timer is None and self._is_open:
-            self._recovery_timer = asyncio.get_running_loop().call_later(CALM, self._end_outage)
+            self._recovery_timer = asyncio.get_running_loop().call_later(RECOVERY_SECONDS, self._end_outage)
 
     def _cancel_recovery_timer(self) -> None:
         if self._recovery_timer is not None:
@@ -133,5 +133,5 @@ class MonitoredStore(Store):
 
     def _end_outage(self) -> None:
         failed = "a call" if self._failure_count == 1 else f"{self._failure_count} calls"
-        log.warning("the store works again; %s failed within %.0f s", failed, self.failing_seconds - CALM)
+        log.warning("the store works again; %s failed within %.0f s", failed, self.failing_seconds - RECOVERY_SECONDS)
         self.failure = self._recovery_timer = None

@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack, aclosing
 from typing import Generic, TypeVar
 
-from dkronpy.storage.store.contract import Event, Store, StoreAccess, Unavailable
+from dkronpy.storage.store.contract import Store, StoreAccess, StoreEvent, StoreUnavailableError
 from dkronpy.storage.store.watches import Watches
 
 T = TypeVar("T")
@@ -42,7 +42,7 @@ class SharedStore(Store, Generic[T]):
 
     def _require_open(self) -> T:
         if self._opened is None:
-            raise Unavailable("the store is not open")
+            raise StoreUnavailableError("the store is not open")
         return self._opened
 
 
@@ -52,7 +52,7 @@ class ChangeLogStore(SharedStore[T]):
     _watches: Watches
     """The reader of the change log. `_connect` must set it."""
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         self._require_open()
         async with aclosing(self._watches.watch(prefix, revision)) as batches:
             async for events in batches:

@@ -10,8 +10,8 @@ from copy import copy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol, TypeAlias
 
-from dkronpy.storage.store.connections import Retry
-from dkronpy.storage.store.contract import Compacted, Event, StoreError, Unavailable
+from dkronpy.storage.store.connections import WatchRetry
+from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Iterable, Sequence
@@ -20,9 +20,9 @@ log = logging.getLogger(__name__)
 
 # ---- A store's recent changes in memory, and the watches that read them.
 
-RECENT_BYTES = 8 << 20
+RECENT_CHANGES_BYTES = 8 << 20
 """The estimated size of the changes that are kept for watches that start or resume later."""
-MAX_BEHIND = 100_000
+MAX_LAG_EVENTS = 100_000
 """The number of events that are kept for a slow watch. A watch that falls further behind ends."""
 
 _EVENT_OVERHEAD_BYTES = 250
@@ -46,7 +46,7 @@ class ChangeFeed:
         self.newest = revision
         """The revision up to which all commits have been published."""
         self._trimmed_revision = revision
-        self._commits: deque[tuple[Event, ...]] = deque()
+        self._commits: deque[tuple[StoreEvent, ...]] = deque()
         self._sizes: deque[int] = deque()
         """The estimated size in bytes of each commit in `_commits`."""
         self._event_count = 0
@@ -54,11 +54,11 @@ class ChangeFeed:
         self._readers: dict[_FeedReader, None] = {}  # not a set: watches wake in the order in which they started
         self._close_error: StoreError | None = None
 
-    def reaches(self, revision: int) -> bool:
+    def has_changes_after(self, revision: int) -> bool:
         """Return whether everything after `revision` is still kept."""
         return revision >= self._trimmed_revision
 
-    def publish(self, commits: Iterable[tuple[Event, ...]]) -> None:
+    def publish(self, commits: Iterable[tuple[StoreEvent, ...]]) -> None:
         """Add commits, each with at least one event, in the order of their revisions."""
         for events in commits:
             self._commits.append(events)
@@ -72,10 +72,10 @@ class ChangeFeed:
     def close(self, error: StoreError | None = None) -> None:
         """End every watch once it has read what was published. The watches then raise `error`, by default
         StoreUnavailableError because the store is closed."""
-        self._close_error = self._close_error or error or Unavailable("the store is closed")
+        self._close_error = self._close_error or error or StoreUnavailableError("the store is closed")
         self._wake_readers()
 
-    async def reach(self, revision: int) -> None:
+    async def wait_for_revision(self, revision: int) -> None:
         """Wait until everything up to `revision` is published, or the feed ends."""
         reader = _FeedReader(revision)
         self._readers[reader] = None
@@ -86,14 +86,14 @@ class ChangeFeed:
         finally:
             del self._readers[reader]
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         """Implement `Store.watch`."""
         reader = _FeedReader(revision)
         self._readers[reader] = None
         try:
             while True:
-                if not self.reaches(reader.position):
-                    raise Compacted(f"changes after revision {reader.position} are no longer kept")
+                if not self.has_changes_after(reader.position):
+                    raise CompactedError(f"changes after revision {reader.position} are no longer kept")
                 if events := self._read(reader, prefix):
                     yield events
                 elif self._close_error is not None:
@@ -104,8 +104,8 @@ class ChangeFeed:
         finally:
             del self._readers[reader]
 
-    def _read(self, reader: _FeedReader, prefix: str) -> list[Event]:
-        newer: list[tuple[Event, ...]] = []
+    def _read(self, reader: _FeedReader, prefix: str) -> list[StoreEvent]:
+        newer: list[tuple[StoreEvent, ...]] = []
         for events in reversed(self._commits):  # newest first: only new changes cost time
             if events[0].revision <= reader.position:
                 break
@@ -115,8 +115,8 @@ class ChangeFeed:
 
     def _trim(self) -> None:
         slowest = min((reader.position for reader in self._readers), default=self.newest)
-        while self._event_count > MAX_BEHIND or (
-            self._bytes > RECENT_BYTES and self._commits and self._commits[0][0].revision <= slowest
+        while self._event_count > MAX_LAG_EVENTS or (
+            self._bytes > RECENT_CHANGES_BYTES and self._commits and self._commits[0][0].revision <= slowest
         ):
             events = self._commits.popleft()
             self._event_count -= len(events)
@@ -128,20 +128,20 @@ class ChangeFeed:
             reader.wake.set()
 
 
-def _estimate_size(events: Iterable[Event]) -> int:
+def _estimate_size(events: Iterable[StoreEvent]) -> int:
     return sum([_EVENT_OVERHEAD_BYTES + len(event.key) + len(event.value or b"") for event in events])
 
 
 # ---- Watches of a store to which several servers write. All watches in a process share one reader of the changes.
 
-Commit: TypeAlias = tuple[Event, ...]
+Commit: TypeAlias = tuple[StoreEvent, ...]
 """The changes of one commit. The tuple is never empty."""
 
 
 class ChangeLog(Protocol):
     """The log of recent commits that a backend keeps next to its data."""
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         """Return the oldest commits after `revision` in order, or nothing if `revision` is the newest revision. Raises
         CompactedError or StoreUnavailableError."""
         ...
@@ -156,9 +156,9 @@ class Watches:
     """Serves watches from the log `changes`. The first watch starts a task that reads the log for all watches. If that
     task can't resume for `resume_timeout` seconds, the watches end with StoreUnavailableError."""
 
-    def __init__(self, changes: ChangeLog, patience: float) -> None:
+    def __init__(self, changes: ChangeLog, resume_timeout: float) -> None:
         self._log = changes
-        self._resume_timeout = patience
+        self._resume_timeout = resume_timeout
         self._feed: ChangeFeed | None = None
         self._feed_task: asyncio.Task[None] | None = None
         self._starting = 0
@@ -167,25 +167,25 @@ class Watches:
         self._all_joined.set()
         self._closing = asyncio.Event()
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         """Implement `Store.watch`: read older changes from the log, then join the feed."""
         self._starting += 1
         self._all_joined.clear()
         try:
             position = revision
-            retry = Retry(self._resume_timeout, self._closing)
+            retry = WatchRetry(self._resume_timeout, self._closing)
             while True:
                 try:
-                    commits = await self._log.after(position)
-                except Unavailable as error:
-                    await retry.failed(error)
+                    commits = await self._log.read_after(position)
+                except StoreUnavailableError as error:
+                    await retry.wait_after(error)
                     continue
-                retry.succeeded()
+                retry.reset()
                 if commits:
                     position = commits[-1][0].revision
                     if events := [event for events in commits for event in events if event.key.startswith(prefix)]:
                         yield events
-                elif (feed := self._ensure_feed(position)).reaches(position):
+                elif (feed := self._ensure_feed(position)).has_changes_after(position):
                     break
         finally:
             self._starting -= 1
@@ -201,7 +201,7 @@ class Watches:
             async with asyncio.timeout(seconds):
                 await self._all_joined.wait()
                 if self._feed is not None:
-                    await self._feed.reach(revision)
+                    await self._feed.wait_for_revision(revision)
         self._closing.set()
         if self._feed_task is not None and self._feed is not None:
             self._feed.close()
@@ -211,7 +211,7 @@ class Watches:
     def _ensure_feed(self, position: int) -> ChangeFeed:
         """Return the feed. If there is none, start one after `position`."""
         if self._closing.is_set():
-            raise Unavailable("the store is closed")
+            raise StoreUnavailableError("the store is closed")
         if self._feed is None:
             self._feed = feed = ChangeFeed(position)
             self._feed_task = asyncio.create_task(self._fill_feed(feed))
@@ -219,22 +219,22 @@ class Watches:
 
     async def _fill_feed(self, feed: ChangeFeed) -> None:
         """Copy new commits from the log into the feed until the log fails or the task is cancelled."""
-        retry = Retry(self._resume_timeout, self._closing)
+        retry = WatchRetry(self._resume_timeout, self._closing)
         try:
             while True:
                 try:
                     async with aclosing(self._log.follow(feed.newest)) as stream:
                         async for commits in stream:
-                            retry.succeeded()
+                            retry.reset()
                             if commits:
                                 feed.publish(commits)
-                except Unavailable as error:
-                    await retry.failed(error)
+                except StoreUnavailableError as error:
+                    await retry.wait_after(error)
         except StoreError as error:
             feed.close(error)
         except Exception as error:
             log.exception("the store's changes can't be read")
-            feed.close(Unavailable(f"the store's changes can't be read: {error}"))
+            feed.close(StoreUnavailableError(f"the store's changes can't be read: {error}"))
         finally:
-            feed.close(Unavailable("the store's changes are no longer read"))  # a library cancelled this task
+            feed.close(StoreUnavailableError("the store's changes are no longer read"))  # a library cancelled this task
             self._feed = None  # the next watch starts a new feed

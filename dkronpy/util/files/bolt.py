@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from mmap import mmap
 
-Path = tuple[bytes, ...]
+BoltKeyPath = tuple[bytes, ...]
 """The names of the buckets, outermost first, then the key."""
 
 _MAGIC: Final = 0xED0CDAED
@@ -72,10 +72,10 @@ class _BoltPage:
     kind: int
     count: int
     body: memoryview
-    bucket: Path = ()
+    bucket: BoltKeyPath = ()
 
 
-def entries(data: bytes | mmap) -> Iterator[tuple[Path, bytes]]:
+def read_bolt_entries(data: bytes | mmap) -> Iterator[tuple[BoltKeyPath, bytes]]:
     """Yield every key with its value, in order within each bucket. Raises BoltError at the latest when it reaches the
     damage."""
     return _BoltFile(data).entries()
@@ -95,7 +95,7 @@ class _BoltFile:
         if meta.freelist != _NO_FREELIST:
             self._claimed_pages.update(_free_pages(self._read_page(meta.freelist, frozenset({_FREELIST_PAGE}))))
 
-    def entries(self) -> Iterator[tuple[Path, bytes]]:
+    def entries(self) -> Iterator[tuple[BoltKeyPath, bytes]]:
         stack = [self._read_page(self._root, _TREE_PAGES)]
         while stack:
             node = stack.pop()
@@ -108,7 +108,7 @@ class _BoltFile:
                 else:
                     yield (*node.bucket, key), bytes(value)
 
-    def _read_page(self, page: int, kinds: frozenset[int], bucket: Path = ()) -> _BoltPage:
+    def _read_page(self, page: int, kinds: frozenset[int], bucket: BoltKeyPath = ()) -> _BoltPage:
         """Return a page of one of these kinds, and mark it as used."""
         if not 2 <= page < self._pages:
             raise BoltError(f"the file is damaged: it refers to page {page}, but has pages 2 … {self._pages - 1}")

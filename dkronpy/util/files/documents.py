@@ -14,28 +14,28 @@ from typing import Any, Final, NamedTuple, cast
 
 import yaml
 
-from dkronpy.util.files.mistakes import json_fix, yaml_fix
+from dkronpy.util.files.mistakes import explain_json_error, explain_yaml_error
 from dkronpy.util.files.text import FormatError
 
-MAX_DEPTH: Final = 100
-MAX_DIGITS: Final = 1000
+MAX_NESTING_DEPTH: Final = 100
+MAX_INTEGER_DIGITS: Final = 1000
 """Python itself refuses to parse more than 4,300 digits."""
-MAX_REPEATED: Final = 200_000
+MAX_ALIASED_VALUES: Final = 200_000
 """This keeps a small YAML file from expanding exponentially through aliases."""
 _SURROGATE_PATTERN: Final = re.compile(r"\\u[dD][89a-fA-F]")
-UNSEEN: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
+INVISIBLE_CHARS: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
 """Characters that users copy from web pages together with a name, without seeing them."""
 _SPACE_PATTERN: Final = re.compile(r"\s*")
 _YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-class Number(float):
+class VerbatimFloat(float):
     """A number with a fraction or an exponent. Its text is the one that was written."""
 
     __slots__ = ("_text",)
     _text: str
 
-    def __new__(cls, text: str | float) -> Number:
+    def __new__(cls, text: str | float) -> VerbatimFloat:
         number = super().__new__(cls, text)
         number._text = str(text)
         return number
@@ -44,34 +44,34 @@ class Number(float):
         return self._text
 
 
-class Document(NamedTuple):
+class FileDocument(NamedTuple):
     """A value, and its location for error messages: `jobs.yml, document 2`."""
 
-    place: str
+    location: str
     value: Any
 
 
-def read_documents(text: str, source: str, progress: Callable[[int, int], None] | None = None) -> list[Document]:
+def read_documents(text: str, source: str, progress: Callable[[int, int], None] | None = None) -> list[FileDocument]:
     """Return the documents of the file `source`, with lists split into their items and without empty documents. Calls
     `progress` as `parse_documents` does.
 
     Raises FormatError with the name of the file."""
     try:
-        values = parse(text, ".json" if source.endswith(".json") else "", progress)
+        values = parse_documents(text, ".json" if source.endswith(".json") else "", progress)
     except FormatError as error:
         raise FormatError(f"{source}: {error}") from error
-    documents: list[Document] = []
+    documents: list[FileDocument] = []
     for number, value in enumerate(values, 1):
         location = f"{source}, document {number}"
         if isinstance(value, list):
             items: list[Any] = value
-            documents += (Document(f"{location}, item {index}", item) for index, item in enumerate(items, 1))
+            documents += (FileDocument(f"{location}, item {index}", item) for index, item in enumerate(items, 1))
         elif value is not None:
-            documents.append(Document(location, value))
+            documents.append(FileDocument(location, value))
     return documents
 
 
-def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None) -> list[Any]:
+def parse_documents(text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None) -> list[Any]:
     """Return the documents of a file, with None for an empty document. Calls `progress(characters read, total)`.
 
     `suffix` is `.json` or `.toml` if only that is allowed. Anything else is YAML, which includes JSON. Raises
@@ -87,34 +87,34 @@ def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | No
             return documents
         except json.JSONDecodeError as error:
             if suffix == ".json":
-                raise FormatError(json_fix(error)) from None
+                raise FormatError(explain_json_error(error)) from None
         except RecursionError:
             raise _depth_error() from None
     return _parse_yaml(text, progress)
 
 
-def parse_one(text: str, suffix: str = "") -> Any:
+def parse_single_document(text: str, suffix: str = "") -> Any:
     """Return the only document of a file; None if it is empty. Raises FormatError."""
-    documents = [value for value in parse(text, suffix) if value is not None]
+    documents = [value for value in parse_documents(text, suffix) if value is not None]
     if len(documents) > 1:
         raise FormatError("has more than one document: keep one")
     return documents[0] if documents else None
 
 
-def with_texts(value: Any) -> Any:
+def floats_to_text(value: Any) -> Any:
     """Return a value in which numbers with a fraction are texts, as they were written: 1.10."""
     if isinstance(value, dict):
-        return {key: with_texts(part) for key, part in cast("dict[str, Any]", value).items()}
+        return {key: floats_to_text(part) for key, part in cast("dict[str, Any]", value).items()}
     if isinstance(value, list):
-        return [with_texts(part) for part in cast("list[Any]", value)]
+        return [floats_to_text(part) for part in cast("list[Any]", value)]
     return str(value) if isinstance(value, float) else value
 
 
 def _depth_error() -> FormatError:
-    return FormatError(f"lists and objects are nested deeper than {MAX_DEPTH}")
+    return FormatError(f"lists and objects are nested deeper than {MAX_NESTING_DEPTH}")
 
 
-def _check_depth(value: object, levels_left: int = MAX_DEPTH) -> None:
+def _check_depth(value: object, levels_left: int = MAX_NESTING_DEPTH) -> None:
     if levels_left < 0:
         raise _depth_error()
     if isinstance(value, dict):
@@ -136,7 +136,7 @@ def _check_characters(value: object) -> None:
 
 def _parse_toml(text: str) -> object:
     try:
-        table = tomllib.loads(text, parse_float=Number)
+        table = tomllib.loads(text, parse_float=VerbatimFloat)
     except ValueError as error:  # This includes a number with too many digits.
         raise FormatError(str(error)) from None
     except RecursionError:
@@ -150,7 +150,7 @@ def _parse_json(text: str) -> Iterator[object]:
     decoder = json.JSONDecoder(
         object_pairs_hook=_dict_without_duplicates,
         parse_int=_parse_int,
-        parse_float=Number,
+        parse_float=VerbatimFloat,
         parse_constant=_reject_constant,
     )
     position = _skip_space(text, 0)
@@ -181,8 +181,8 @@ def _duplicate_key_message(key: object) -> str:
 
 
 def _parse_int(text: str) -> int:
-    if len(text) > MAX_DIGITS:
-        raise FormatError(f"a number has more than {MAX_DIGITS:,} digits: put it in quotes")
+    if len(text) > MAX_INTEGER_DIGITS:
+        raise FormatError(f"a number has more than {MAX_INTEGER_DIGITS:,} digits: put it in quotes")
     return int(text)
 
 
@@ -195,7 +195,7 @@ def _parse_yaml(text: str, progress: Callable[[int, int], None] | None) -> list[
     try:
         return list(_YamlBuilder(loader.get_event))
     except yaml.MarkedYAMLError as error:
-        raise FormatError(yaml_fix(error, text)) from None
+        raise FormatError(explain_yaml_error(error, text)) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         character = chr(cast("int", error.character))
@@ -248,7 +248,7 @@ class _YamlBuilder:
                 raise _error_at(event, "a value can't begin with &")
         elif kind is yaml.AliasEvent:
             return self._resolve_alias(event)
-        elif depth == MAX_DEPTH + 1:
+        elif depth == MAX_NESTING_DEPTH + 1:
             raise _depth_error()
         elif event.tag not in _COLLECTION_TAGS:
             raise _error_at(event, "tags are not supported: remove what begins with !")
@@ -273,7 +273,7 @@ class _YamlBuilder:
                 key = event.value
             if not isinstance(key, str):
                 raise _error_at(event, "a key must be text: put the value in quotes if it begins with {")
-            if not key.isascii() and is_scalar and event.implicit[0] and key.strip(UNSEEN) != key:
+            if not key.isascii() and is_scalar and event.implicit[0] and key.strip(INVISIBLE_CHARS) != key:
                 raise _error_at(event, "a no-break space or an invisible character is part of the name: remove it")
             value_event = self._next_event()
             value = self._build_value(value_event, depth)
@@ -297,8 +297,8 @@ class _YamlBuilder:
         value, size = self._anchors[event.anchor]
         self._aliased_count += size
         self._value_count += size
-        if self._aliased_count > MAX_REPEATED:
-            raise FormatError(f"aliases repeat more than {MAX_REPEATED:,} values: write fewer")
+        if self._aliased_count > MAX_ALIASED_VALUES:
+            raise FormatError(f"aliases repeat more than {MAX_ALIASED_VALUES:,} values: write fewer")
         return _deep_copy(value)
 
 
@@ -337,9 +337,9 @@ _SCALAR_CONSTRUCTORS: Final[dict[str, Callable[[str], object]]] = {
     "tag:yaml.org,2002:null": lambda _: None,
     "tag:yaml.org,2002:bool": lambda text: {"true": True, "false": False}.get(text, text),  # `True` stays as written
     "tag:yaml.org,2002:int": int,
-    "tag:yaml.org,2002:float": Number,
+    "tag:yaml.org,2002:float": VerbatimFloat,
 }
-RESOLVERS: Final = (
+SCALAR_RESOLVERS: Final = (
     ("null", re.compile(r"(?:~|null|Null|NULL|)$"), ["~", "n", "N", ""]),
     ("bool", re.compile(r"(?:true|True|TRUE|false|False|FALSE)$"), list("tTfF")),
     ("int", re.compile(r"(?:0|-?[1-9][0-9]{0,999})$"), list("-0123456789")),
@@ -354,9 +354,9 @@ RESOLVERS: Final = (
 _RESOLVERS_BY_FIRST_CHAR: Final = {
     first: [
         (pattern, _SCALAR_CONSTRUCTORS[f"tag:yaml.org,2002:{kind}"])
-        for kind, pattern, starts in RESOLVERS
+        for kind, pattern, starts in SCALAR_RESOLVERS
         if first in starts and kind != "merge"
     ]
-    for _, _, characters in RESOLVERS
+    for _, _, characters in SCALAR_RESOLVERS
     for first in characters
 }

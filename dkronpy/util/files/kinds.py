@@ -7,12 +7,12 @@ import zlib
 from codecs import BOM_UTF8
 from typing import Any, Final, cast
 
-GZIP: Final = b"\x1f\x8b"
-BACKUP: Final = b'{"type":"backup"'
-_ARCHIVE_MAGICS: Final = (GZIP, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
+GZIP_MAGIC: Final = b"\x1f\x8b"
+BACKUP_PREFIX: Final = b'{"type":"backup"'
+_ARCHIVE_MAGICS: Final = (GZIP_MAGIC, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
 _BOLTDB_MAGIC: Final = 0xED0CDAED.to_bytes(4, "little")
 _DKRON_SNAPSHOT_PREFIX: Final = b"*3\r\n$3\r\nset\r\n"
-RAFT_FILE: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
+RAFT_FILE_HINT: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
 _HINTS_BY_FIRST_LINE: Final = (
     (
         re.compile(
@@ -41,10 +41,10 @@ def kind_of_bytes(head: bytes, name: str) -> str:
     """Return what the file `name` is and which command reads it, from its first bytes; "" for an unknown kind."""
     if not head:
         return "empty"
-    if begins_backup(head):
+    if is_backup_start(head):
         return f"a backup: use dkron restore {name}"
     if head.startswith(_DKRON_SNAPSHOT_PREFIX) or (head[16:20] == _BOLTDB_MAGIC and name.endswith("raft.db")):
-        return RAFT_FILE
+        return RAFT_FILE_HINT
     if head[16:20] == _BOLTDB_MAGIC:
         return f"the database of a Dkron 1: use dkron import boltdb {name}"
     if head.startswith(b"SQLite format 3\0"):
@@ -74,11 +74,11 @@ def kind_of_document(value: object, name: str) -> str:
     return next((hint.format(name) for key, hint in _HINTS_BY_KEY.items() if key in keys), "")
 
 
-def begins_backup(head: bytes) -> bool:
+def is_backup_start(head: bytes) -> bool:
     """Return whether a file is a backup, compressed or not, from its first bytes."""
-    if head.startswith(GZIP):
+    if head.startswith(GZIP_MAGIC):
         try:
-            head = zlib.decompressobj(wbits=31).decompress(head, len(BACKUP))
+            head = zlib.decompressobj(wbits=31).decompress(head, len(BACKUP_PREFIX))
         except zlib.error:
             return False
-    return head.removeprefix(BOM_UTF8).startswith(BACKUP)
+    return head.removeprefix(BOM_UTF8).startswith(BACKUP_PREFIX)

@@ -40,7 +40,7 @@ _YAML_FIXES: Final = (
 _KEY_PATTERN: Final = re.compile(r"([\w-]+)\s*:\s")
 
 
-def json_fix(error: json.JSONDecodeError) -> str:
+def explain_json_error(error: json.JSONDecodeError) -> str:
     """Say where the text is not valid JSON, and how to fix it."""
     fix = "write a colon after the name" if "':'" in error.msg else _guess_json_fix(error.doc, error.pos)
     return f"line {error.lineno}, column {error.colno}: {fix or error.msg}"
@@ -60,7 +60,7 @@ def _guess_json_fix(text: str, position: int) -> str:
     return ""
 
 
-def yaml_fix(error: yaml.MarkedYAMLError, text: str) -> str:
+def explain_yaml_error(error: yaml.MarkedYAMLError, text: str) -> str:
     """Say where the text is not valid YAML, and how to fix it."""
     problem, context, mark = error.problem or "", error.context or "", error.problem_mark
     if "':'" in problem or "end of stream" in problem:  # libyaml only notices these errors on a later line.

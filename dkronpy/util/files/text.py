@@ -9,7 +9,7 @@ from typing import BinaryIO, Final
 
 STANDARD_INPUT: Final = "standard input"
 """The file name that messages use for standard input."""
-MAX_SIZE: Final = 64 << 20
+MAX_TEXT_FILE_BYTES: Final = 64 << 20
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32"),  # This must come first, because it begins with the mark of UTF-16.
@@ -27,19 +27,19 @@ class FormatError(ValueError):
 def read_text(path: Path) -> str:
     """Return a file's text. Raises OSError and FormatError."""
     with path.open("rb") as file:
-        return decoded(read_bytes(file))
+        return decode_text(read_bytes(file))
 
 
-def read_bytes(file: BinaryIO, most: int = MAX_SIZE) -> bytes:
+def read_bytes(file: BinaryIO, max_bytes: int = MAX_TEXT_FILE_BYTES) -> bytes:
     """Return the rest of a file. Raises FormatError if it has more than `max_bytes`."""
-    data = file.read(most + 1)
-    if len(data) > most:
-        limit = f"{most >> 20} MB" if most >= 1 << 20 else f"{most} bytes"
+    data = file.read(max_bytes + 1)
+    if len(data) > max_bytes:
+        limit = f"{max_bytes >> 20} MB" if max_bytes >= 1 << 20 else f"{max_bytes} bytes"
         raise FormatError(f"is larger than {limit}, the maximum")
     return data
 
 
-def decoded(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Return the text of a file, with `\\n` as its line ends. It is UTF-8 unless a byte-order mark says otherwise.
 
     Raises FormatError."""
@@ -57,10 +57,10 @@ def decoded(data: bytes) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-Version = tuple[int, int, int] | None
+FileVersion = tuple[int, int, int] | None
 
 
-def version_of(file: str | os.PathLike[str]) -> Version:
+def file_version(file: str | os.PathLike[str]) -> FileVersion:
     """Return a value that changes when the file is replaced or written to, or None if the file is not accessible."""
     try:
         status = os.stat(file)

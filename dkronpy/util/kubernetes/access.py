@@ -14,10 +14,10 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import read_text
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.tls.outgoing import TlsFiles, client_context, renewed_context
+from dkronpy.util.tls.outgoing import TlsFiles, client_context, reloading_context
 
 SERVICE_ACCOUNT_DIRECTORY: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
@@ -44,7 +44,7 @@ class ServiceAccount:
             raise ValueError(problem)
         port = os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
         self.url = f"https://{join_host_port(os.environ['KUBERNETES_SERVICE_HOST'], port)}"
-        self.tls = renewed_context("the API server", TlsFiles(ca=SERVICE_ACCOUNT_DIRECTORY / "ca.crt"))
+        self.tls = reloading_context("the API server", TlsFiles(ca=SERVICE_ACCOUNT_DIRECTORY / "ca.crt"))
 
     @property
     def token(self) -> str:
@@ -131,7 +131,7 @@ def find_access(kubeconfig: str, fix: str) -> ApiAccess:
 def _read_kubeconfig(path: Path) -> KubeconfigAccess:
     folder = path.absolute().parent
     try:
-        config = msgspec.convert(parse_one(read_text(path)), _Kubeconfig)
+        config = msgspec.convert(parse_single_document(read_text(path)), _Kubeconfig)
         context = msgspec.convert(_find_entry(config.contexts, "context", config.current_context), _KubeContext)
         cluster = msgspec.convert(_find_entry(config.clusters, "cluster", context.cluster), _KubeCluster)
         user = msgspec.convert(_find_entry(config.users or (), "user", context.user) if context.user else {}, _KubeUser)

@@ -13,17 +13,17 @@ import aiohttp
 from yarl import URL
 
 from dkronpy.util.net.hosts import join_host_port, split_host_port
-from dkronpy.util.tls.outgoing import reason
+from dkronpy.util.tls.outgoing import explain_connection_error
 
 
-class BadProxy(aiohttp.ClientError):
+class InvalidProxyError(aiohttp.ClientError):
     """The environment names an unusable proxy. The message omits its URL, which may contain a password."""
 
 
-PROXY_ERRORS: Final = (BadProxy, aiohttp.ClientProxyConnectionError, aiohttp.ClientHttpProxyError)
+PROXY_ERRORS: Final = (InvalidProxyError, aiohttp.ClientProxyConnectionError, aiohttp.ClientHttpProxyError)
 
 
-async def by_proxy(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+async def proxy_middleware(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
     """Route a request through its proxy. aiohttp also calls this for each redirect. Raises InvalidProxyError."""
     if (proxy := proxy_for(request.url, os.environ)) is not None:
         tunnel_headers: dict[str, str] = {}
@@ -35,13 +35,13 @@ async def by_proxy(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerTy
     return await send(request)
 
 
-def proxy_problem(error: BaseException) -> str:
+def explain_proxy_error(error: BaseException) -> str:
     """Say how the proxy has failed. Return an empty text for other errors."""
     match error:
-        case BadProxy():
+        case InvalidProxyError():
             return str(error)
         case aiohttp.ClientProxyConnectionError():
-            return f"no connection to the proxy {join_host_port(error.host, error.port)}: {reason(error.os_error)}"
+            return f"no connection to the proxy {join_host_port(error.host, error.port)}: {explain_connection_error(error.os_error)}"
         case aiohttp.ClientHttpProxyError(status=407):
             return "the proxy answered 407: check the login in https_proxy"
         case aiohttp.ClientHttpProxyError():
@@ -67,9 +67,9 @@ def proxy_for(url: URL, environment: Mapping[str, str]) -> URL | None:
     try:
         proxy = URL(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
     except ValueError:
-        raise BadProxy(advice) from None
+        raise InvalidProxyError(advice) from None
     if proxy.scheme not in ("http", "https") or not proxy.raw_host:
-        raise BadProxy(advice)
+        raise InvalidProxyError(advice)
     return proxy
 
 

@@ -9,13 +9,13 @@ from urllib.parse import quote, urlsplit
 import aiohttp
 from yarl import URL
 
-LONGEST_HEADER: Final = 1 << 16
+MAX_HEADER_BYTES: Final = 1 << 16
 """The limit for requests and responses. Authenticating proxies send large cookies and long lists of groups."""
 
 _LONE_PERCENT_PATTERN: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
-def as_written(url: str) -> URL:
+def verbatim_url(url: str) -> URL:
     """Return the URL with only its illegal characters escaped. aiohttp would also undo escapes such as `%2F`, which
     breaks signed URLs. Raises ValueError."""
     parts = urlsplit(url)
@@ -24,7 +24,9 @@ def as_written(url: str) -> URL:
     return URL(str(server) + quote(target, safe="%/?:@!$&'()*+,;=", errors="surrogateescape"), encoded=True)
 
 
-async def escaping(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+async def verbatim_url_middleware(
+    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
     """Apply `verbatim_url` to each request, including redirects. The session must turn off `requote_redirect_url`."""
-    request.url = as_written(str(request.url))
+    request.url = verbatim_url(str(request.url))
     return await send(request)

@@ -8,12 +8,12 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 ALL_IPV4: Final = "0.0.0.0"
-EVERYWHERE: Final = "::"
+ALL_INTERFACES: Final = "::"
 """All interfaces, by IPv6 and by IPv4."""
 _CONNECT_TIMEOUT_SECONDS: Final = 5.0
 
 
-def family(host: str) -> socket.AddressFamily:
+def address_family(host: str) -> socket.AddressFamily:
     """Return the address family of an IP address."""
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
@@ -24,14 +24,14 @@ def first_address(host: str, port: int, kind: socket.SocketKind) -> tuple[socket
     return ip_family, address
 
 
-def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
+def bind_socket(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
     """Return a socket that is bound to the host and port. Raises OSError."""
     ip_family, address = first_address(host, port, kind)
     sock = socket.socket(ip_family, kind)
     try:
         if kind == socket.SOCK_STREAM:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        if host == EVERYWHERE:
+        if host == ALL_INTERFACES:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         sock.bind(address)
     except OSError:
@@ -40,11 +40,11 @@ def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) ->
     return sock
 
 
-async def why_unreachable(url: str, seconds: float = _CONNECT_TIMEOUT_SECONDS) -> str | None:
+async def probe_connection(url: str, timeout_seconds: float = _CONNECT_TIMEOUT_SECONDS) -> str | None:
     """Try to connect to the URL's host and port. Return why that failed, or None if it worked."""
     address = urlsplit(url)
     try:
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(timeout_seconds):
             _, writer = await asyncio.open_connection(address.hostname, address.port)
     except OSError as error:
         return error.strerror or "no answer"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import grpc
 
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, client_context
 
 
 def channel_credentials(peer: str, files: TlsFiles) -> grpc.ChannelCredentials:
@@ -17,5 +17,5 @@ def channel_credentials(peer: str, files: TlsFiles) -> grpc.ChannelCredentials:
     try:
         ca, cert, key = (None if file is None else Path(file).read_bytes() for file in (trusted, files.cert, files.key))
     except OSError as error:
-        raise UnusableFile(f"can't use a file for TLS with {peer}: {error}") from error
+        raise UnusableTlsFileError(f"can't use a file for TLS with {peer}: {error}") from error
     return grpc.ssl_channel_credentials(ca, key, cert)

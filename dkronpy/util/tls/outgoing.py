@@ -8,18 +8,18 @@ import ssl
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from dkronpy.util.files.text import Version, version_of
-from dkronpy.util.threads import Glance
+from dkronpy.util.files.text import FileVersion, file_version
+from dkronpy.util.threads import StallSafeReader
 
 if TYPE_CHECKING:
     import socket
 
-    Name = str | os.PathLike[str] | None
+    OptionalPath = str | os.PathLike[str] | None
 
 log = logging.getLogger(__name__)
 
 
-class UnusableFile(OSError):
+class UnusableTlsFileError(OSError):
     """A file for TLS can't be used. The message names the files."""
 
 
@@ -27,13 +27,13 @@ class TlsFiles(NamedTuple):
     """PEM files, each of which may be missing: the trusted authorities (else the system's), the client's certificate,
     and its key (else in the same file)."""
 
-    ca: Name = None
-    cert: Name = None
-    key: Name = None
+    ca: OptionalPath = None
+    cert: OptionalPath = None
+    key: OptionalPath = None
 
 
 def default_context(
-    authorities: Name = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, pem: str = ""
+    authorities: OptionalPath = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, pem: str = ""
 ) -> ssl.SSLContext:
     """Return a context that checks certificates alike on every version of Python. It trusts the authorities in a file
     or in the text `pem`, or else the system's. Raises OSError.
@@ -62,11 +62,11 @@ def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:
             context.load_cert_chain(files.cert, files.key, password="")  # Never prompt on the terminal.
     except OSError as error:  # includes ssl.SSLError
         names = ", ".join(str(file) for file in (*files, pem and "the authorities in the job") if file)
-        raise UnusableFile(f"can't use a file for TLS with {peer} ({names}): {error}") from error
+        raise UnusableTlsFileError(f"can't use a file for TLS with {peer} ({names}): {error}") from error
     return context
 
 
-def renewed_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
+def reloading_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     """Return a context in which each new connection uses the current content of the files. Raises UnusableTlsFileError
     if they can't be used now."""
     context = _ReloadingContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -74,7 +74,7 @@ def renewed_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     return context
 
 
-def reason(error: OSError) -> str:
+def explain_connection_error(error: OSError) -> str:
     """Say why there is no connection, as a clause about the server."""
     match error:
         case ssl.SSLCertVerificationError():
@@ -95,7 +95,7 @@ class _ContextReloader:
     def __init__(self, peer: str, files: TlsFiles) -> None:
         self._peer = peer
         self._files = files
-        self._current_versions = Glance(f"the files for TLS with {peer}", self._file_versions)
+        self._current_versions = StallSafeReader(f"the files for TLS with {peer}", self._file_versions)
         self._loaded_versions = self._file_versions()
         self._context = client_context(peer, files)
         self._has_warned = False
@@ -106,7 +106,7 @@ class _ContextReloader:
         if versions != self._loaded_versions:
             try:
                 self._context = client_context(self._peer, self._files)
-            except UnusableFile as error:
+            except UnusableTlsFileError as error:
                 if not self._has_warned:
                     log.warning("%s; new connections use the previous files until this is fixed", error)
                     self._has_warned = True
@@ -115,8 +115,8 @@ class _ContextReloader:
                 self._loaded_versions, self._has_warned = versions, False
         return self._context
 
-    def _file_versions(self) -> list[Version]:
-        return [None if file is None else version_of(file) for file in self._files]
+    def _file_versions(self) -> list[FileVersion]:
+        return [None if file is None else file_version(file) for file in self._files]
 
 
 class _ReloadingContext(ssl.SSLContext):

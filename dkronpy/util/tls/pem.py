@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 
-class BadCertificate(Exception):
+class BadCertificateError(Exception):
     """A certificate file can't be used. The message names the file and says how to fix it."""
 
 
@@ -28,37 +28,37 @@ class PemFile(NamedTuple):
         try:
             return self.path.read_bytes()
         except OSError as error:
-            raise BadCertificate(f"{self} can't be read: {error.strerror}") from error
+            raise BadCertificateError(f"{self} can't be read: {error.strerror}") from error
 
     def certificates(self) -> list[x509.Certificate]:
         """Return the certificates in the file, at least one. Raises BadCertificateError."""
         try:
             return x509.load_pem_x509_certificates(self.read())
         except ValueError as error:
-            raise BadCertificate(f"{self} holds no certificate in PEM") from error
+            raise BadCertificateError(f"{self} holds no certificate in PEM") from error
 
     def check_key_of(self, file: PemFile, certificate: x509.Certificate) -> None:
         """Raise BadCertificateError unless this file holds the key of the `certificate` in the other `file`."""
         try:
             key = load_pem_private_key(self.read(), None)
         except TypeError as error:
-            raise BadCertificate(f"{self} is encrypted: write the key without a password") from error
+            raise BadCertificateError(f"{self} is encrypted: write the key without a password") from error
         except ValueError as error:
-            raise BadCertificate(f"{self} holds no private key in PEM") from error
+            raise BadCertificateError(f"{self} holds no private key in PEM") from error
         if key.public_key() != certificate.public_key():
-            raise BadCertificate(f"{self} is not the key of {file}")
+            raise BadCertificateError(f"{self} is not the key of {file}")
 
 
-def check_dates(label: str, certificate: x509.Certificate) -> None:
+def check_validity_period(label: str, certificate: x509.Certificate) -> None:
     """Raise BadCertificateError unless the certificate is valid now."""
     begins, ends, now = certificate.not_valid_before_utc, certificate.not_valid_after_utc, datetime.now(UTC)
     if now > ends:
-        raise BadCertificate(f"{label} expired on {day(ends)}: renew it")
+        raise BadCertificateError(f"{label} expired on {format_utc_time(ends)}: renew it")
     if now < begins:
-        raise BadCertificate(
-            f"{label} is not valid before {day(begins)}, and it is {day(now)} on this node: wait, or correct the clock"
+        raise BadCertificateError(
+            f"{label} is not valid before {format_utc_time(begins)}, and it is {format_utc_time(now)} on this node: wait, or correct the clock"
         )
 
 
-def day(moment: datetime) -> str:
+def format_utc_time(moment: datetime) -> str:
     return f"{moment:%Y-%m-%d %H:%M} UTC"

@@ -15,23 +15,23 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 from aiohttp import web
 
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.threads import Threads
-from dkronpy.util.tls.pem import BadCertificate, day
+from dkronpy.util.threads import DaemonThreadPool
+from dkronpy.util.tls.pem import BadCertificateError, format_utc_time
 
 log = logging.getLogger(__name__)
 
 # ---- The port. The first byte of a connection shows whether it uses TLS. A guard decides what callers without TLS or
 # without a certificate get.
 
-HANDSHAKE = b"\x16"
+TLS_HANDSHAKE_BYTE = b"\x16"
 """The first byte of TLS: the type of a handshake record (RFC 8446, 5.1)."""
-PATIENCE = 10.0
+HANDSHAKE_TIMEOUT_SECONDS = 10.0
 """The time that a client has to send the first byte and complete the handshake."""
-PAUSE = 1.0
+ACCEPT_RETRY_SECONDS = 1.0
 """How long to stop accepting after an error, which is mostly that too many files are open."""
 
 
-class Guard(Protocol):
+class PortGuard(Protocol):
     """Provides a port's TLS context, and decides which callers are admitted."""
 
     @property
@@ -44,7 +44,7 @@ class Guard(Protocol):
         ...
 
 
-def protect(app: web.Application, guard: Guard) -> None:
+def install_guard(app: web.Application, guard: PortGuard) -> None:
     """Make an application serve only the callers that the guard admits. Call this before the application starts."""
 
     @web.middleware
@@ -57,10 +57,10 @@ def protect(app: web.Application, guard: Guard) -> None:
     app.middlewares.insert(0, admit)
 
 
-class Port:
+class TlsPort:
     """Accepts connections on a listening socket. `serve` creates the protocol for each connection."""
 
-    def __init__(self, listener: socket.socket, serve: Callable[[], asyncio.Protocol], guard: Guard) -> None:
+    def __init__(self, listener: socket.socket, serve: Callable[[], asyncio.Protocol], guard: PortGuard) -> None:
         self._listener = listener
         self._serve = serve
         self._guard = guard
@@ -92,7 +92,7 @@ class Port:
             log.error("can't accept connections on port %d: %s", self._listener.getsockname()[1], error.strerror)
             # The listener stays readable, so retrying at once would spin.
             self._loop.remove_reader(self._listener)
-            self._resume_timer = self._loop.call_later(PAUSE, self._listen)
+            self._resume_timer = self._loop.call_later(ACCEPT_RETRY_SECONDS, self._listen)
             return
         task = self._loop.create_task(self._start_connection(connection))
         self._handshakes.add(task)
@@ -103,8 +103,8 @@ class Port:
         with ExitStack() as cleanup:
             cleanup.callback(connection.close)
             try:
-                async with asyncio.timeout(PATIENCE):
-                    secure = await self._first_byte(connection) == HANDSHAKE
+                async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
+                    secure = await self._first_byte(connection) == TLS_HANDSHAKE_BYTE
                     context = self._guard.accepting if secure else None
                     await self._loop.connect_accepted_socket(self._serve, connection, ssl=context)
             except OSError as error:
@@ -124,31 +124,31 @@ class Port:
 
 # ---- Certificates whose files are renewed while the node runs.
 
-INTERVAL = 5.0
-EARLY = timedelta(days=14)
+RELOAD_INTERVAL_SECONDS = 5.0
+EXPIRY_WARNING_PERIOD = timedelta(days=14)
 """How long before a certificate expires the warnings begin."""
-REMIND = 86400.0
+REMINDER_INTERVAL_SECONDS = 86400.0
 
 
-class Expiry(NamedTuple):
+class CertificateExpiry(NamedTuple):
     """When a certificate expires. `role` names it in metrics, `description` in messages."""
 
     role: str
-    what: str
+    description: str
     at: datetime
 
 
-class Credentials(Protocol):
+class LoadedCertificates(Protocol):
     """The result of loading valid certificate files, such as a set of TLS contexts."""
 
     @property
-    def expiries(self) -> Sequence[Expiry]: ...
+    def expiries(self) -> Sequence[CertificateExpiry]: ...
 
 
-_CertificatesT = TypeVar("_CertificatesT", bound=Credentials)
+_CertificatesT = TypeVar("_CertificatesT", bound=LoadedCertificates)
 
 
-class Renewed(Generic[_CertificatesT]):
+class CertificateReloader(Generic[_CertificatesT]):
     """Holds the newest valid certificates, and reports when they expire. `kind` names them in messages.
 
     `read` returns the files' content, to detect changes. `check` validates and loads the files. Both may raise
@@ -166,7 +166,7 @@ class Renewed(Generic[_CertificatesT]):
         self._check = check
         self._now = now
         self._last_content = read()
-        self._held = check()
+        self._certificates = check()
         self._load_error: str | None = None
         """Why the current files are not in use."""
         self._logged: list[str] = []
@@ -174,7 +174,7 @@ class Renewed(Generic[_CertificatesT]):
 
     def seconds_left(self) -> dict[str, float]:
         """Return how many seconds each certificate is still valid, by its role. Negative: it has expired."""
-        return {expiry.role: (expiry.at - self._now()).total_seconds() for expiry in self._held.expiries}
+        return {expiry.role: (expiry.at - self._now()).total_seconds() for expiry in self._certificates.expiries}
 
     def faults(self) -> list[str]:
         """Return a message for each certificate that has expired."""
@@ -182,13 +182,15 @@ class Renewed(Generic[_CertificatesT]):
 
     def warnings(self) -> list[str]:
         """Return the problems that will soon become faults. Subclasses may add their own."""
-        return self.expiring()
+        return self.expiry_warnings()
 
-    def expiring(self) -> list[str]:
+    def expiry_warnings(self) -> list[str]:
         """Return warnings about certificates that expire soon, and about invalid files that would fail a restart."""
         now = self._now()
         expiring = [
-            f"{name} expires on {day(end)}: renew it" for _, name, end in self._held.expiries if now < end < now + EARLY
+            f"{name} expires on {format_utc_time(end)}: renew it"
+            for _, name, end in self._certificates.expiries
+            if now < end < now + EXPIRY_WARNING_PERIOD
         ]
         if self._load_error is not None:
             expiring.append(
@@ -197,40 +199,48 @@ class Renewed(Generic[_CertificatesT]):
         return expiring
 
     def _expired(self) -> list[str]:
-        return [f"{name} expired on {day(end)}: renew it" for _, name, end in self._held.expiries if end <= self._now()]
+        return [
+            f"{name} expired on {format_utc_time(end)}: renew it"
+            for _, name, end in self._certificates.expiries
+            if end <= self._now()
+        ]
 
     async def watch(self) -> None:
         """Use new files, and warn before certificates expire, until cancelled."""
-        files = Threads(f"the files of the {self._kind} certificate")
+        files = DaemonThreadPool(f"the files of the {self._kind} certificate")
 
         async def reload_and_log() -> None:
             await files.run(self.reload)
-            self.remind()
+            self.log_problems()
 
-        await run_periodically(reload_and_log, INTERVAL)
+        await run_periodically(reload_and_log, RELOAD_INTERVAL_SECONDS)
 
     def reload(self) -> None:
         """Use the files for new connections if they have changed and are valid. Until then, the old ones stay in
         use."""
         try:
             content = self._read()
-        except BadCertificate as error:
+        except BadCertificateError as error:
             content = str(error)
         if content == self._last_content:
             return
         self._last_content = content
         try:
-            self._held = self._check()
-        except BadCertificate as error:
+            self._certificates = self._check()
+        except BadCertificateError as error:
             self._load_error = str(error)
         else:
             self._load_error = None
-            log.info("the new %s certificate is in use; it expires on %s", self._kind, day(self._held.expiries[0].at))
+            log.info(
+                "the new %s certificate is in use; it expires on %s",
+                self._kind,
+                format_utc_time(self._certificates.expiries[0].at),
+            )
 
-    def remind(self) -> None:
+    def log_problems(self) -> None:
         """Log faults and warnings when they change, and once a day."""
         expired, warnings = self._expired(), self.warnings()
-        if [*expired, *warnings] == self._logged and time.monotonic() - self._logged_at < REMIND:
+        if [*expired, *warnings] == self._logged and time.monotonic() - self._logged_at < REMINDER_INTERVAL_SECONDS:
             return
         self._logged, self._logged_at = [*expired, *warnings], time.monotonic()
         for text in expired:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
 from tests.support.waiting import until
@@ -42,11 +42,11 @@ class Host:
     def run(self, fire: int) -> None:
         """Plan the reports of the run that starts at this time (s)."""
         took = self.rng.random() * 3
-        times = f'"host": "db1", "started_at": "{rfc3339(fire * SECOND)}"'
+        times = f'"host": "db1", "started_at": "{format_rfc3339(fire * SECOND)}"'
         path, output = f"/v1/jobs/job/records/run-{fire}", f"fire {fire}\n".encode()
         self.plan(fire + 0.05, "PUT", path, f"{{{times}}}".encode())
         self.plan(fire + took, "PUT", f"{path}/output", output)
-        end = f'"finished_at": "{rfc3339(fire * SECOND + int(took * SECOND))}", "exit_code": 0'
+        end = f'"finished_at": "{format_rfc3339(fire * SECOND + int(took * SECOND))}", "exit_code": 0'
         whole = f'{{{times}, {end}, "output_size": {len(output)}}}'.encode()
         for _ in range(self.rng.choice([1, 2])):
             self.plan(fire + took, "PUT", path, whole)
@@ -88,7 +88,7 @@ def test_reports_are_recorded_once_while_leaders_are_killed(make_cluster: Callab
             cluster.launch(leader)
         time.sleep(0.02)
     cluster.start()
-    fires = {rfc3339(due * SECOND): due for due in range(first, fire, 2)}
+    fires = {format_rfc3339(due * SECOND): due for due in range(first, fire, 2)}
 
     def found() -> list[dict[str, object]]:
         return [execution for execution in cluster.any().executions("job=job") if execution["fire_time"] in fires]

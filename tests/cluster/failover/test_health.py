@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.auth.oidc.routes import BROWSED
+from dkronpy.api.auth.oidc.routes import SIGN_IN_PATHS
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.operations import specification
 from tests.support.storage.databases import Postgres
@@ -77,7 +77,9 @@ def read_without_store(cluster: Cluster) -> None:
     assert ", exit code 3 job=bad execution=" in told[0]
 
     spec = specification()["paths"]
-    paths = {path for path, item in spec.items() if "get" in item and "event" not in path} - NEEDS_THE_STORE - BROWSED
+    paths = (
+        {path for path, item in spec.items() if "get" in item and "event" not in path} - NEEDS_THE_STORE - SIGN_IN_PATHS
+    )
 
     def answers() -> dict[str, tuple[int, bool]]:
         found: dict[str, tuple[int, bool]] = {}

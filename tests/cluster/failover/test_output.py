@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.store.history import OUTPUT_LIMIT
+from dkronpy.storage.history.store.history import MAX_OUTPUT_BYTES
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.waiting import assert_soon, until
 
@@ -46,7 +46,7 @@ def _ended(cluster: Cluster, name: str, within: float) -> Any:
             found = _the_execution(cluster, name)
         except OSError:
             return None
-        return found if found and State(found["state"]).final else None
+        return found if found and State(found["state"]).is_final else None
 
     return until(look, within, f"the run of {name} has ended")
 
@@ -68,7 +68,7 @@ def _whole(cluster: Cluster, execution: Any, produced: bytes) -> None:
     assert execution["output_size"] == len(produced)
     assert execution["output_sha256"] == hashlib.sha256(produced).hexdigest()
     for server in cluster.servers:
-        assert _output(server, execution) == produced[-OUTPUT_LIMIT:]
+        assert _output(server, execution) == produced[-MAX_OUTPUT_BYTES:]
 
 
 def test_output_survives_killing_the_node_during_a_run(cluster: Cluster, tmp_path: Path) -> None:

@@ -75,7 +75,7 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
 
         def settled() -> list[State]:
             found = [State(execution["state"]) for execution in cluster.any().executions("")]
-            return found if all(state.final for state in found) else []
+            return found if all(state.is_final for state in found) else []
 
         until(settled, 90, "all runs have ended")
 
@@ -84,9 +84,9 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
             counts: dict[str, Counter[str]] = {"runs": Counter(), "success": Counter(), "failure": Counter()}
             for execution in cluster.any().executions(""):
                 state, name = State(execution["state"]), execution["job_name"]
-                if state.ran:
-                    counts["runs"][name] += state.final
-                    counts["success" if state is State.SUCCESS else "failure"][name] += state.final
+                if state.may_have_run:
+                    counts["runs"][name] += state.is_final
+                    counts["success" if state is State.SUCCESS else "failure"][name] += state.is_final
             asked = {
                 "runs": "sum by (job_name) (dkron_runs_total)",
                 "success": "sum by (job_name) (dkron_runs_success_total) > 0",

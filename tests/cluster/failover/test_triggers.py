@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
 from tests.support.waiting import assert_soon
@@ -61,7 +61,7 @@ def test_triggers_run_once_while_leaders_are_killed(make_cluster: Callable[..., 
         name = f"asked{len(asked) + len(unknown)}"
         at = time.time_ns() + rng.randrange(8 * SECOND)
         try:
-            cluster.any().call("POST", f"/v1/jobs/{job}/run", {"type": name, "at": rfc3339(at)})
+            cluster.any().call("POST", f"/v1/jobs/{job}/run", {"type": name, "at": format_rfc3339(at)})
             asked.append(name)
         except OSError:
             unknown.append(name)

@@ -10,10 +10,10 @@ import pytest
 
 from dkronpy.client import Client
 from dkronpy.core.planner import results
-from dkronpy.features.replay.findings import Topic
+from dkronpy.features.replay.findings import DecisionTopic
 from dkronpy.features.replay.period import replay
-from dkronpy.features.replay.recording import NEVER
-from dkronpy.features.replay.servers import from_api
+from dkronpy.features.replay.recording import END_OF_TIME_NS
+from dkronpy.features.replay.servers import read_recording_from_api
 from tests.cluster.operations.test_backup import dkron
 from tests.support.processes import Agent
 from tests.support.waiting import until
@@ -48,10 +48,10 @@ def test_a_history_with_a_crash_a_pause_and_edits_has_no_differences(
         assert result["checked"] > 10
 
     with Client(url) as client:
-        assert set(from_api(client, ["child"], 1, lambda *_: None).jobs) == {"child", "slow"}
+        assert set(read_recording_from_api(client, ["child"], 1, lambda *_: None).jobs) == {"child", "slow"}
         agent.post("/v1/jobs/fails/toggle")
         until(lambda: not agent.get("/v1/jobs/fails")["running"], 60, "its runs have ended")
-        recording = from_api(client, ["fails"], 1, lambda *_: None)
-    monkeypatch.setattr(results, "retry", lambda *_, **__: None)
-    first, *_ = replay(recording, ["fails"], 1, NEVER // 2, "UTC").deviations
-    assert first[1:] == ("fails", Topic.RETRY, "attempt 2 after 1s", "no attempt 2")
+        recording = read_recording_from_api(client, ["fails"], 1, lambda *_: None)
+    monkeypatch.setattr(results, "plan_retry", lambda *_, **__: None)
+    first, *_ = replay(recording, ["fails"], 1, END_OF_TIME_NS // 2, "UTC").deviations
+    assert first[1:] == ("fails", DecisionTopic.RETRY, "attempt 2 after 1s", "no attempt 2")

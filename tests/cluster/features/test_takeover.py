@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.agents.serf import serf_agent
 from tests.support.mentions import Mentions
 from tests.support.migration import dkron_directory as dkron
@@ -63,7 +63,9 @@ def test_takes_over_once_and_leaves_the_files_alone(server: Agent) -> None:
 
 def test_catches_up_on_the_fires_that_dkron_has_not_started(server: Agent, witness: Witness) -> None:
     last = time.time_ns() // SECOND - 3
-    tick = job("tick", witness.note("$DKRON_FIRE_TIME"), schedule="* * * * * *", next=rfc3339((last + 1) * SECOND))
+    tick = job(
+        "tick", witness.note("$DKRON_FIRE_TIME"), schedule="* * * * * *", next=format_rfc3339((last + 1) * SECOND)
+    )
     after = job("after", witness.note("after"), parent_job="tick")
     dkron.write_data_dir(server.data, [tick, after], written=last * SECOND)
     server.start()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.mentions import Mentions
 from tests.support.processes import SECOND, Agent
 from tests.support.waiting import until
@@ -22,7 +22,12 @@ def test_a_late_report_replaces_the_missed_fire(agent: Agent) -> None:
     agent.kill()
     agent.start()
     begun = parse_rfc3339(missed["fire_time"]) + SECOND
-    report = {"host": "db1", "started_at": rfc3339(begun), "finished_at": rfc3339(begun + SECOND), "exit_code": 0}
+    report = {
+        "host": "db1",
+        "started_at": format_rfc3339(begun),
+        "finished_at": format_rfc3339(begun + SECOND),
+        "exit_code": 0,
+    }
     for _ in range(2):
         assert agent.call("PUT", "/v1/jobs/job/records/late", report).status == 200
 

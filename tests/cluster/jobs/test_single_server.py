@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.processes import Agent, Witness, fire_second
 from tests.support.waiting import assert_soon, until
 
@@ -60,7 +60,7 @@ def test_the_environment_of_a_run_has_no_secrets(node: Agent) -> None:
     assert {name: value for name, value in seen.items() if name.startswith(("DKRON", "ENV_"))} == {
         "DKRON_JOB_NAME": "env",
         "DKRON_EXECUTION_ID": execution["id"],
-        "DKRON_FIRE_TIME": rfc3339(group),
+        "DKRON_FIRE_TIME": format_rfc3339(group),
         "DKRON_ATTEMPT": "1",
         "DKRON_EPOCH": str(execution["epoch"]),
         "ENV_JOB_NAME": "env",

@@ -7,7 +7,7 @@ import signal
 import time
 from pathlib import Path
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.processes import Agent, Witness
 from tests.support.waiting import until
 
@@ -25,7 +25,7 @@ def test_triggers_survive_a_crash_of_the_server(tmp_path: Path) -> None:
         cascade = 'mkdir -p "$TRIGGER_DIR/file"; echo "type: cascade" > "$TRIGGER_DIR/file/trigger.yaml"'
         agent.job("first", cascade, config={"run_dir": "true"})
         at = time.time_ns() + 4 * SECOND
-        group = agent.run("later", at=rfc3339(at), type="deploy", parameters={"V": 5})
+        group = agent.run("later", at=format_rfc3339(at), type="deploy", parameters={"V": 5})
         agent.kill()
         (triggers / "file").mkdir(parents=True)
         (triggers / "file/trigger.json").write_text(json.dumps({"type": "dropped"}))
@@ -35,7 +35,7 @@ def test_triggers_survive_a_crash_of_the_server(tmp_path: Path) -> None:
         assert (execution["state"], execution["trigger_type"], execution["fire_time"]) == (
             "success",
             "deploy",
-            rfc3339(at),
+            format_rfc3339(at),
         )
         until(lambda: "dropped" in witness.lines(), 60, "the trigger file starts a run")
         agent.ended("first", agent.run("first"))

@@ -68,5 +68,5 @@ def test_a_network_drive_that_hangs(make_agent: Callable[..., Agent], outside: O
     agent.signal(signal.SIGHUP)
     for _ in range(10):
         assert agent.ended("filed", agent.run("filed"), PROMPT)["success"]
-    keeps_working(agent, port.INTERVAL)  # until it has looked for new certificates
+    keeps_working(agent, port.RELOAD_INTERVAL_SECONDS)  # until it has looked for new certificates
     assert agent.terminate(30) == 0

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.runs.execution import RECALLED
-from dkronpy.storage.backup.file import Run, read
+from dkronpy.core.model.runs.execution import RECALLED_ERROR
+from dkronpy.storage.backup.file import BackupExecution, read_backup
 from tests.conftest import sample
 from tests.support.forked import dkron
 from tests.support.outside.mail_server import HOST, mail_server
@@ -85,7 +85,7 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     def groups() -> list[int]:
         return [run["group"] // SECOND for run in other.executions("tick")]
 
-    before = {line.execution.group // SECOND for line in read(file) if isinstance(line, Run)}
+    before = {line.execution.group // SECOND for line in read_backup(file) if isinstance(line, BackupExecution)}
     until(lambda: len(groups()) >= len(before) + 5, 60, "the job runs on the restored server")
     found = groups()
     assert before <= set(found)
@@ -111,7 +111,7 @@ def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
     assert {after - before for before, after in pairwise(found)} == {1}, "a fire was missed or ran twice"
     runs = until(lambda: ended_up_to(agent, found[-1]), 30, "these runs end")
     assert {run["state"] for run in runs} == {"success"}
-    recalled = {f"tick/{run['group']}" for run in runs if run["error"] == RECALLED}
+    recalled = {f"tick/{run['group']}" for run in runs if run["error"] == RECALLED_ERROR}
     assert recalled
     assert recalled.isdisjoint(run["triggered_by"] for run in agent.executions("child"))
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.runner.directories import KEPT
+from dkronpy.runner.directories import MAX_DIRECTORIES_PER_JOB
 from tests.support.mentions import Mentions
 from tests.support.migration.systemd import Systemd, needs_systemd
 from tests.support.programs import SYSTEM
@@ -169,7 +169,7 @@ def test_a_run_has_a_directory_that_other_teams_cannot_read(machine: Machine) ->
     old = f"{runs}/files/0-1-old"
     machine.sh(
         f"install -d -o dkron {runs}/files; install -d -m 700 -o team-a {old} {old}/inner; touch {old}/inner/file;"
-        f"for n in $(seq {KEPT}); do mkdir {runs}/files/$n-1-old; done"
+        f"for n in $(seq {MAX_DIRECTORIES_PER_JOB}); do mkdir {runs}/files/$n-1-old; done"
     )
     command = "umask 077; echo one; echo $(cat output.txt); echo '{\"rows\": 5}' >return_data.json; chmod 700 ."
     run = machine.run("files", command, su="team-a", run_dir="true", output_file="true")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-from dkronpy.api.openapi import document
+from dkronpy.api.openapi import find_openapi_file
 from tests.integration.cli.conftest import Dkron
 from tests.support.packages import install
 from tests.support.processes import Agent
@@ -66,7 +66,7 @@ def test_nothing_shows_an_option_that_is_a_secret(make_agent: Callable[..., Agen
 
     names = {"job": "a", "execution": run["id"], "run": run["group"], "node": run["node_name"], "executor": "careless"}
     answered = 0
-    for path, methods in yaml.safe_load(document().read_text())["paths"].items():
+    for path, methods in yaml.safe_load(find_openapi_file().read_text())["paths"].items():
         if "get" in methods and path not in ENDLESS:
             answer = agent.call("GET", re.sub(r"\{(\w+)\}", lambda part: str(names.get(part[1], "a")), path))
             answered += answer.status == 200

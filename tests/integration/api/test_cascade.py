@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from dkronpy.features.alerts.store.silences import audited_silences
+from dkronpy.features.alerts.store.silences import rebuild_silences
 from dkronpy.features.dashboard.model import MAX_VIEWS
 from tests.integration.api.conftest import create
 from tests.integration.api.features.test_silences import read, silence
@@ -65,5 +65,5 @@ async def test_the_audit_log_knows_when_a_silence_went_with_its_channel(node, ap
     made = await silence(api, "1h", channels=["x"])
     node.now = node.catalog.now() + 1
     await send(api, "DELETE", "/v1/channels/x")
-    entries = [stored.value for _, stored in sorted(node.mirror.activity.items())]
-    assert audited_silences(one for one in entries if one.kind == "silence")[made["id"]].until == node.now
+    entries = [stored.value for _, stored in sorted(node.mirror.audit_events.items())]
+    assert rebuild_silences(one for one in entries if one.kind == "silence")[made["id"]].until == node.now

@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.client import AsyncClient, Unavailable
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.storage.catalog.writers import receipts
+from dkronpy.storage.catalog.writers import idempotency
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.integration.api.runs.test_backfills import at, ready
 from tests.support.agents.api_node import ApiNode, api_node
@@ -63,9 +63,9 @@ async def test_two_servers_carry_out_a_request_once(tmp_path: Path, method: str,
         TestClient(TestServer(other.app)) as second,
     ):
         await ready(one, first)
-        await one.catalog.links.secret()
+        await one.catalog.links.ensure_secret()
         other.now, before = NOW, data.revision
-        await other.mirror.reached(before)
+        await other.mirror.wait_for_revision(before)
         answers = await asyncio.gather(*(sent(api, method, path, body) for api in (first, second) * 2))
         answers.append(await sent(second, method, path, body))
     assert data.revision == before + 1
@@ -118,11 +118,11 @@ async def test_callers_have_their_own_keys_for_a_day(signed_in: SignedIn, monkey
             return "Idempotent-Replayed" in response.headers
 
     assert [await repeated(quiet, "a"), *[await repeated(busy, key) for key in "abc"]] == [False] * 4
-    monkeypatch.setattr(receipts, "MOST_OF_CALLER", 2)
-    await node.catalog.receipts.sweep()
+    monkeypatch.setattr(idempotency, "MAX_RECORDS_PER_CALLER", 2)
+    await node.catalog.idempotency_records.prune()
     assert [await repeated(quiet, "a"), *[await repeated(busy, key) for key in "abc"]] == [True, False, True, True]
-    node.now = NOW + receipts.KEPT + 60 * SECOND
-    await node.catalog.receipts.sweep()
+    node.now = NOW + idempotency.RETENTION_NS + 60 * SECOND
+    await node.catalog.idempotency_records.prune()
     assert not [key for key in memory(node).data.entries if "/receipts/" in key]
 
 

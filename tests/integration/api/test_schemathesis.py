@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.api.openapi import document
+from dkronpy.api.openapi import find_openapi_file
 from tests.conftest import FULL, sample
 from tests.support.agents.api_node import GROUP, NODE
 
@@ -52,7 +52,7 @@ def test_all_answers_are_documented(tmp_path: Path, port: int, known: bool) -> N
         str(Path(sys.executable).with_name("schemathesis")),
         f"--config-file={config}",
         "run",
-        str(document()),
+        str(find_openapi_file()),
         f"--url=http://127.0.0.1:{port}",
         f"--max-time={SECONDS // 2}",
         f"--checks={','.join(CHECKS)}",

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.features.dashboard.model import MAX_ADDRESS, MAX_VIEWS
+from dkronpy.features.dashboard.model import MAX_ADDRESS_CHARS, MAX_VIEWS
 from tests.integration.api.conftest import create, problem
 from tests.support.agents.signed_in import Person, SignedIn
 
@@ -51,7 +51,16 @@ async def test_save_change_and_delete_a_view(api: TestClient) -> None:
 
 
 async def test_a_view_stays_inside_the_dashboard(api: TestClient) -> None:
-    wrong = "https://example.org/#/", "//example.org", "javascript:1", "#/a b", "#/\n", "", None, "#/" * MAX_ADDRESS
+    wrong = (
+        "https://example.org/#/",
+        "//example.org",
+        "javascript:1",
+        "#/a b",
+        "#/\n",
+        "",
+        None,
+        "#/" * MAX_ADDRESS_CHARS,
+    )
     for address in wrong:
         await problem(await api.put("/v1/views/a", json={"address": address}), 400, "address")
     for name in ("a%2Fb", "%20a", "a%0Ab", "...", "a" * 65):

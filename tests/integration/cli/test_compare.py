@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.integration.cli.conftest import Dkron
 from tests.support.outside.fake_api import serving
 from tests.support.processes import HOST, Agent
@@ -36,7 +36,7 @@ def test_a_copy_of_the_records_makes_a_shadow_green(agent: Agent, tmp_path: Path
             groups = sorted(execution["group"] for execution in client.executions("tick"))
             return groups if len(groups) > 4 else []
 
-        starts = [(fire + 20_000_000, rfc3339(fire + 20_000_000)) for fire in until(fires, 60, "five fires")]
+        starts = [(fire + 20_000_000, format_rfc3339(fire + 20_000_000)) for fire in until(fires, 60, "five fires")]
         result = {"job_name": "tick", "node_name": "old", "success": True, "attempt": 1}
         runs = [{**result, "group": group, "started_at": at, "finished_at": at} for group, at in starts]
         (tmp_path / "runs.json").write_text(json.dumps({"tick": runs}))

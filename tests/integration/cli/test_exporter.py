@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.cli.main import main
-from dkronpy.cluster.metrics.job_metrics import fold
-from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.cluster.metrics.job_metrics import add_to_digest
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.util import logs
 from tests.support.processes import free_port
@@ -45,9 +45,9 @@ def answer_of(port: int) -> str:
 async def path(tmp_path: Path) -> Path:
     history = SqliteHistory(tmp_path / "history.db")
     await history.open()
-    digest = fold(b"", [1.0, 2.0, 4.0])
-    await history.write_figures(
-        [JobFigures("job", 2, 1, Figures(changes=3, observed=3), None, digest, digest, "The job")]
+    digest = add_to_digest(b"", [1.0, 2.0, 4.0])
+    await history.write_statistics(
+        [JobStatistics("job", 2, 1, RunStatistics(changes=3, observed=3), None, digest, digest, "The job")]
     )
     await history.close()
     return tmp_path / "history.db"

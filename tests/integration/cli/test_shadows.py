@@ -13,10 +13,10 @@ import pytest
 
 from dkronpy.client import Client
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.importer.plan import Plan, carry_out, plans
-from dkronpy.features.migration.importer.sides import Sides
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.importer.plan import ImportPlan, execute_import, plan_import
+from dkronpy.features.migration.importer.shadows import ShadowAssigner
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from tests.integration.cli.conftest import Dkron
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
@@ -82,19 +82,19 @@ def test_importing_again_changes_no_side(agent: Agent, dkron: Dkron, tmp_path: P
     assert "add --shadow" in dkron("import", "dkron", str(source), "--old-node", "node1", code=2)
 
 
-def mapped(name: str, **fields: Any) -> Mapped:
+def mapped(name: str, **fields: Any) -> ImportedJob:
     document = {"name": name, "schedule": "@yearly", "executor": "shell", "executor_config": {"command": "true"}}
-    return Mapped(name, {**document, **fields}, "cron", counterpart=COUNTERPART)
+    return ImportedJob(name, {**document, **fields}, "cron", counterpart=COUNTERPART)
 
 
-def planned(client: Client, job: Mapped, *, shadow: bool = True, replace: bool = False) -> Plan:
+def planned(client: Client, job: ImportedJob, *, shadow: bool = True, replace: bool = False) -> ImportPlan:
     stored = {shown["name"]: shown for shown in client.jobs()}
-    sides = Sides(client, stored, shadow=shadow, old_nodes=["web1", "web2"])
-    return plans(client, [sides.placed(job)], stored, replace=replace, now=0)[0]
+    sides = ShadowAssigner(client, stored, shadow=shadow, old_nodes=["web1", "web2"])
+    return plan_import(client, [sides.assign(job)], stored, replace=replace, now=0)[0]
 
 
-def write(client: Client, plan: Plan) -> Plan:
-    carry_out(client, [plan], lambda _done, _total: None)
+def write(client: Client, plan: ImportPlan) -> ImportPlan:
+    execute_import(client, [plan], lambda _done, _total: None)
     return plan
 
 

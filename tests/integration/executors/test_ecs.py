@@ -10,9 +10,9 @@ import time
 import pytest
 
 from dkronpy.executors import Context, Failed
-from dkronpy.executors.ecs import aws, running
+from dkronpy.executors.ecs import aws, task_run
 from dkronpy.executors.found import find, read
-from dkronpy.runner.system.process import MARK
+from dkronpy.runner.system.process import MARK_VARIABLE
 from tests.support.executors.ecs import LOST, REGION, as_aws, container, error, new_cluster, write
 
 pytestmark = pytest.mark.needs("moto_server")
@@ -23,8 +23,8 @@ DENIED = error(400, "AccessDeniedException", "not authorized")
 
 @pytest.fixture
 def ecs(monkeypatch, tmp_path):
-    monkeypatch.setattr(running, "LOOK", 0.02)
-    monkeypatch.setattr(aws, "FIRST_PAUSE", 0.01)
+    monkeypatch.setattr(task_run, "POLL_INTERVAL_SECONDS", 0.02)
+    monkeypatch.setattr(aws, "FIRST_RETRY_DELAY_SECONDS", 0.01)
     with as_aws(monkeypatch, tmp_path) as front:
         yield front
 
@@ -193,7 +193,7 @@ async def test_a_start_that_stays_unclear(ecs, job, run):
 
 
 async def test_a_start_that_is_refused_for_too_long(ecs, job, run, monkeypatch):
-    monkeypatch.setattr(running, "PATIENCE", 0)
+    monkeypatch.setattr(task_run, "RETRY_SECONDS", 0)
     ecs.faults["RunTask"] = [THROTTLED]
     with pytest.raises(Failed, match=r"^ecs:RunTask: no$"):
         await run("ecs", **job)
@@ -214,7 +214,7 @@ async def test_a_task_that_cannot_be_followed_is_stopped(ecs, job, start):
 
 
 async def test_a_task_that_ecs_has_forgotten(ecs, job, run, monkeypatch):
-    monkeypatch.setattr(running, "OUTAGE", 0)
+    monkeypatch.setattr(task_run, "MAX_OUTAGE_SECONDS", 0)
     ecs.faults["DescribeTasks"] = [(200, {"tasks": [], "failures": [{"reason": "MISSING"}]})]
     with pytest.raises(Failed, match=r"not know.*arn:"):
         await run("ecs", **job)
@@ -265,7 +265,7 @@ async def test_a_run_that_is_stopped_before_its_start(ecs, job, start):
     ],
 )
 async def test_a_task_that_outlives_its_run(ecs, job, start, monkeypatch, faults, hurry, message):
-    monkeypatch.setattr(running, "HURRY", hurry)
+    monkeypatch.setattr(task_run, "STOP_MARGIN_SECONDS", hurry)
     ecs.stubborn = True
     ecs.faults["StopTask"] = [*faults]
     run = start(job)
@@ -276,7 +276,7 @@ async def test_a_task_that_outlives_its_run(ecs, job, start, monkeypatch, faults
 
 
 async def test_a_second_stop_shortens_the_grace(ecs, job, start, monkeypatch):
-    monkeypatch.setattr(running, "HURRY", 100)
+    monkeypatch.setattr(task_run, "STOP_MARGIN_SECONDS", 100)
     ecs.stubborn = True
     run = start(job, kill_grace="1h")
     await run.until(lambda: ecs.sent("DescribeTasks"))
@@ -290,15 +290,15 @@ async def test_a_second_stop_shortens_the_grace(ecs, job, start, monkeypatch):
 
 
 async def test_max_attempts(ecs, job, run, monkeypatch):
-    monkeypatch.setattr(running, "ATTEMPT", 0.05)
+    monkeypatch.setattr(task_run, "SECONDS_PER_ATTEMPT", 0.05)
     with pytest.raises(Failed, match=r"0.1 s.*maxAttempts"):
         await run("ecs", **job, maxAttempts="2", kill_grace="1m")
     assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks
 
 
 async def test_only_the_tasks_of_this_nodes_killed_runs_are_cleaned_up(ecs, name, job, run, monkeypatch):
-    monkeypatch.setenv(MARK, "here-3")
-    monkeypatch.setattr(running, "is_gone", lambda mark: mark != "here-2")
+    monkeypatch.setenv(MARK_VARIABLE, "here-3")
+    monkeypatch.setattr(task_run, "is_gone", lambda mark: mark != "here-2")
     request = {"cluster": name, "taskDefinition": name, "launchType": "FARGATE"}
     owners = ("dkron-here-1", "dkron-here-2", "dkron-there-1", "somebody")
     left, *_ = [ecs.moto.call("ecs:RunTask", **request, startedBy=owner)["tasks"][0]["taskArn"] for owner in owners]

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from gcloud.aio.auth import token
 from gcloud.aio.pubsub import publisher_client
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.executors import Failed
 from tests.support.executors.pubsub_server import HOST, pubsub_server, service_account
 
@@ -161,7 +161,7 @@ async def test_a_node_without_a_key(with_tokens, run, tmp_path, monkeypatch):
 )
 def test_a_message_from_a_secret(server, secret, code, output):
     config = {**TO, "data": "{{secret: message}}"}
-    order = Order("j", 1, 1, "n", "gcppubsub", config, secrets={"message": secret})
+    order = Dispatch("j", 1, 1, "n", "gcppubsub", config, secrets={"message": secret})
     command = [sys.executable, "-m", "dkronpy.executors", "gcppubsub"]
     done = subprocess.run(command, input=msgspec.msgpack.encode(order), capture_output=True)
     assert (done.returncode, done.stderr) == (code, b"")

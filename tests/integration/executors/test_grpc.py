@@ -11,7 +11,7 @@ import grpc
 import msgspec
 import pytest
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.executors import Failed
 from tests.support.certificates import make_certificates
 from tests.support.executors.grpc_server import HOST, grpc_server
@@ -127,7 +127,7 @@ async def test_tls(run, tmp_path):
 
 def test_metadata_from_a_secret(shop):
     config = {"url": f"{shop.address}/shop.Orders/Ship", "headers": '["Authorization: Bearer {{secret: key}}"]'}
-    order = Order("j", 1, 1, "n", "grpc", config, secrets={"key": "x,y\n"})
+    order = Dispatch("j", 1, 1, "n", "grpc", config, secrets={"key": "x,y\n"})
     command = [sys.executable, "-m", "dkronpy.executors", "grpc"]
     done = subprocess.run(command, input=msgspec.msgpack.encode(order), capture_output=True)
     assert (done.returncode, done.stdout, done.stderr) == (0, b"{}\n", b"")

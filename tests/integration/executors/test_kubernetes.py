@@ -19,7 +19,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from tests.support.executors.kubelet import Kubelet, running_kubelet
 from tests.support.executors.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
 from tests.support.faults.proxy import Proxy
@@ -29,7 +29,7 @@ _RUN = """
 import sys
 from pathlib import Path
 from dkronpy.executors import __main__
-import dkronpy.executors.kubernetes.following as monitor
+import dkronpy.executors.kubernetes.monitor as monitor
 from dkronpy.util.kubernetes import access, client
 access.SERVICE_ACCOUNT_DIRECTORY = Path(sys.argv[1])
 monitor._FIRST_RENEWAL_SECONDS = 0
@@ -103,7 +103,7 @@ async def start(cluster: Kubernetes, kubelet: Kubelet, network: Proxy, tmp_path:
             stdout=asyncio.subprocess.PIPE,
         )
         assert process.stdin
-        order = Order("Report_1", 1, 1, "node one", "kubernetes", config, {"A": "1"}, overrides or {})
+        order = Dispatch("Report_1", 1, 1, "node one", "kubernetes", config, {"A": "1"}, overrides or {})
         process.stdin.write(msgspec.msgpack.encode(order))
         process.stdin.close()
         started.append(Run(process))

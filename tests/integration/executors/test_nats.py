@@ -12,7 +12,7 @@ import nats
 import pytest
 from nats.js.api import DiscardPolicy
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.executors import Failed
 from tests.support.executors.brokers import PASSWORD, USER, Nats, SecureNats, when_sending
 
@@ -83,7 +83,7 @@ async def test_a_message_that_is_too_large(run, server):
 
 
 def test_debug(server):
-    order = Order("job", 1, 1, "node", "nats", {"url": server.address, "subject": "a", "debug": "true"})
+    order = Dispatch("job", 1, 1, "node", "nats", {"url": server.address, "subject": "a", "debug": "true"})
     command = [sys.executable, "-m", "dkronpy.executors", "nats"]
     ended = subprocess.run(command, input=msgspec.msgpack.encode(order), capture_output=True, check=True)
     assert ended.stdout.decode() == f"debug: connected to {server.address}\nsent to subject a\n"

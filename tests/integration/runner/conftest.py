@@ -15,7 +15,14 @@ import pytest
 
 from dkronpy.cluster.node import runner_client
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
+from dkronpy.core.model.nodes.messages import (
+    Dispatch,
+    ExecutionEnded,
+    ExecutionKey,
+    ExecutionStarted,
+    ExecutionStatus,
+    OutputGrew,
+)
 from dkronpy.runner.system import libc
 from tests.support import forked
 from tests.support.waiting import eventually, waiting
@@ -36,7 +43,7 @@ class Agent:
 
     def __init__(self, spool: Path) -> None:
         self.spool = spool
-        self.events: list[Started | Grown | Ended] = []
+        self.events: list[ExecutionStarted | OutputGrew | ExecutionEnded] = []
         self.lost = asyncio.Event()
         self.client: RunnerClient | None = None
         self._heard = asyncio.Event()
@@ -47,7 +54,7 @@ class Agent:
             await self.runner.close()
         self.lost.clear()
         self.client = await RunnerClient.connect(self.spool, self._hear, self.lost.set)
-        for run in self.client.known:
+        for run in self.client.initial_executions:
             if run.ended is not None:
                 self._hear(run.ended)
         return self.client
@@ -57,28 +64,28 @@ class Agent:
         assert self.client is not None
         return self.client
 
-    def order(self, command: str = "", /, **config: str) -> Order:
+    def order(self, command: str = "", /, **config: str) -> Dispatch:
         """Return an order for a shell command or for another executor."""
         executor = config.pop("executor", "shell")
         if command:
             config = {"command": command, "shell": "true"} | config
-        return Order("job", next(_groups), 1, "node", executor, config)
+        return Dispatch("job", next(_groups), 1, "node", executor, config)
 
-    async def start(self, command: str = "", /, **config: str) -> Key:
+    async def start(self, command: str = "", /, **config: str) -> ExecutionKey:
         """Start an execution, and wait until it has started or ended."""
         spec = self.order(command, **config)
         assert await self.runner.start([spec]) == {}
-        await self.until(lambda: self.heard(Started, spec.key) or self.heard(Ended, spec.key))
+        await self.until(lambda: self.heard(ExecutionStarted, spec.key) or self.heard(ExecutionEnded, spec.key))
         return spec.key
 
-    async def run(self, command: str = "", /, **config: str) -> Ended:
+    async def run(self, command: str = "", /, **config: str) -> ExecutionEnded:
         return await self.end(await self.start(command, **config))
 
-    async def end(self, key: Key, within: float = 30) -> Ended:
-        await self.until(lambda: self.heard(Ended, key), within)
-        return self.heard(Ended, key)[-1]
+    async def end(self, key: ExecutionKey, within: float = 30) -> ExecutionEnded:
+        await self.until(lambda: self.heard(ExecutionEnded, key), within)
+        return self.heard(ExecutionEnded, key)[-1]
 
-    def heard(self, kind: type, key: Key) -> list:
+    def heard(self, kind: type, key: ExecutionKey) -> list:
         return [event for event in self.events if isinstance(event, kind) and event.key == key]
 
     async def until(self, condition: Callable[[], object], within: float = 30) -> None:
@@ -88,7 +95,7 @@ class Agent:
                 self._heard.clear()
                 await self._heard.wait()
 
-    def output(self, key: Key) -> bytes:
+    def output(self, key: ExecutionKey) -> bytes:
         """Return an execution's output from the spool, which must have no gap."""
         start, data = self.runner.read(key, 0, 1 << 30)
         while True:
@@ -98,8 +105,8 @@ class Agent:
             assert at == start + len(data)
             data += more
 
-    def status(self, key: Key) -> ExecutionStatus:
-        return next(run for run in self.runner.known if run.key == key)
+    def status(self, key: ExecutionKey) -> ExecutionStatus:
+        return next(run for run in self.runner.initial_executions if run.key == key)
 
     async def kill_runner(self) -> None:
         """Kill the runner, and wait until it is gone."""
@@ -115,16 +122,16 @@ class Agent:
             return
         await self.runner.close()
         await self.connect()
-        known = [run.key for run in self.runner.known]
+        known = [run.key for run in self.runner.initial_executions]
         for key in known:
-            if not self.heard(Ended, key) and await self.runner.kill(key):
+            if not self.heard(ExecutionEnded, key) and await self.runner.kill(key):
                 await self.end(key)
         await self.runner.ack(known)
         with pidfd(self.runner.pid) as ended:
             await self.runner.close()
             await ended()
 
-    def _hear(self, event: Started | Grown | Ended) -> None:
+    def _hear(self, event: ExecutionStarted | OutputGrew | ExecutionEnded) -> None:
         self.events.append(event)
         self._heard.set()
 

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Ended, Order, Started
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted
 from dkronpy.core.model.runs.execution import State
-from dkronpy.runner.directories import KEPT
+from dkronpy.runner.directories import MAX_DIRECTORIES_PER_JOB
 from tests.integration.runner.conftest import Agent
 
 root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
@@ -19,12 +19,12 @@ root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become anothe
 
 def order(
     command: str, job: str = "dir", group: int = 5, trigger: dict[str, str] | None = None, **config: str
-) -> Order:
+) -> Dispatch:
     config = {"command": command, "shell": "true", "clean_env": "true", "run_dir": "true"} | config
-    return Order(job, group, 1, "n/1", "shell", config, {"JOB_NAME": "My Job"}, trigger or {})
+    return Dispatch(job, group, 1, "n/1", "shell", config, {"JOB_NAME": "My Job"}, trigger or {})
 
 
-async def ended(agent: Agent, spec: Order) -> Ended:
+async def ended(agent: Agent, spec: Dispatch) -> ExecutionEnded:
     assert await agent.runner.start([spec]) == {}
     return await agent.end(spec.key)
 
@@ -107,8 +107,8 @@ async def test_only_the_newest_and_used_directories_are_kept(agent: Agent):
     runs = agent.spool.parent / "runs/dir"
     old = order("touch x; sleep 60", group=3)
     assert await agent.runner.start([old]) == {}
-    await agent.until(lambda: agent.heard(Started, old.key))
-    for number in range(100, 100 + KEPT):
+    await agent.until(lambda: agent.heard(ExecutionStarted, old.key))
+    for number in range(100, 100 + MAX_DIRECTORIES_PER_JOB):
         (runs / f"{number}-1-n").mkdir()
         (runs / f"{number}-1-n" / "file").touch()
     (runs / "99-1-n" / "deep").mkdir(parents=True)
@@ -117,7 +117,7 @@ async def test_only_the_newest_and_used_directories_are_kept(agent: Agent):
     while (runs / "100-1-n").exists() or (runs / "99-1-n").exists():
         assert asyncio.get_running_loop().time() < until
         await asyncio.sleep(0.02)
-    assert len(os.listdir(runs)) == KEPT + 1
+    assert len(os.listdir(runs)) == MAX_DIRECTORIES_PER_JOB + 1
     assert (runs / "3-1-n%2F1" / "x").exists()
     await agent.runner.kill(old.key, force=True)
 

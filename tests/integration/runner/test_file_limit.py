@@ -7,7 +7,7 @@ import os
 import pytest
 
 from dkronpy.cluster.node import runner_client
-from dkronpy.core.model.nodes.order import Started
+from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.runner.child import module_command
 from tests.integration.runner.conftest import Agent
 
@@ -29,7 +29,7 @@ async def test_a_run_has_the_agents_limit_from_the_start(low_limit: None, agent:
         pytest.skip("only root can change the user")
     long = [agent.order("exec sleep 600") for _ in range(running)]
     assert await agent.runner.start(long) == {}
-    await agent.until(lambda: all(agent.heard(Started, order.key) for order in long))
+    await agent.until(lambda: all(agent.heard(ExecutionStarted, order.key) for order in long))
     options = {"su": su} if su else {}
     orders = [agent.order("ulimit -n; ulimit -n 77; sleep 0.1; ulimit -n", **options) for _ in range(20)]
     assert await agent.runner.start(orders) == {}

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, pidfd
 from tests.support.faults.hanging import Outside, own_mounts
@@ -36,7 +36,7 @@ async def agent(outside: Outside, spool: Path) -> AsyncIterator[Agent]:
     await agent.clean_up()
 
 
-async def start_beside(agent: Agent, *orders: Order) -> None:
+async def start_beside(agent: Agent, *orders: Dispatch) -> None:
     """Start these orders, and check that other runs go on."""
     async with asyncio.timeout(10):
         assert await agent.runner.start(orders) == {}

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from dkronpy.core.model.nodes.order import Ended, Grown, Started
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent
 from tests.support.processes import free_port
@@ -90,7 +90,7 @@ class Files:
         )
 
 
-async def request(agent: Agent, url: str, **config: str) -> Ended:
+async def request(agent: Agent, url: str, **config: str) -> ExecutionEnded:
     return await agent.run(executor="http", url=url, method=config.pop("method", "GET"), **config)
 
 
@@ -130,7 +130,7 @@ async def test_sends_the_configured_request(agent: Agent, url: str):
 async def test_an_http_execution_starts_without_a_process(agent: Agent, url: str):
     key = await agent.start(executor="http", method="GET", url=url + "/code/200")
     ended = await agent.end(key)
-    (started,) = agent.heard(Started, key)
+    (started,) = agent.heard(ExecutionStarted, key)
     assert started.pid == 0
     assert ended.started == started.at
 
@@ -150,7 +150,7 @@ async def test_a_request_that_times_out_keeps_the_partial_body(agent: Agent, url
 
 async def test_an_http_execution_can_be_killed(agent: Agent, url: str):
     key = await agent.start(executor="http", method="GET", url=url + "/slow")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.state, ended.error) == (State.KILLED, "killed on request")
@@ -159,7 +159,7 @@ async def test_an_http_execution_can_be_killed(agent: Agent, url: str):
 
 async def test_an_http_execution_is_lost_with_its_runner(agent: Agent, url: str):
     key = await agent.start(executor="http", method="GET", url=url + "/slow")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.kill_runner()
     await agent.connect()
     ended = agent.status(key).ended

@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.http import parse_http
-from dkronpy.runner.http import HttpClient, Outcome
+from dkronpy.runner.http import HttpJobClient, HttpOutcome
 from tests.support.certificates import equip, make_certificates
 from tests.support.outside.raw_server import OK, Then, raw_server, reset, stall
 from tests.support.processes import free_port
@@ -23,8 +23,8 @@ HEAD = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
 
 
-async def get(url: str, **config: str) -> Outcome:
-    client = HttpClient()
+async def get(url: str, **config: str) -> HttpOutcome:
+    client = HttpJobClient()
     try:
         return await client.run(parse_http({"method": "GET", "url": url, **config}), lambda _: None)
     finally:
@@ -81,7 +81,7 @@ async def test_a_chunk_that_breaks_later():
         writer.write(b"xyz\r\n")
         await stall(reader, writer)
 
-    client = HttpClient()
+    client = HttpJobClient()
     async with raw_server(CHUNKED + b"3\r\nabc\r\n", break_off) as server:
         config = parse_http({"method": "GET", "url": f"http://{server.address}/", "timeout": "10s"})
         outcome = await client.run(config, lambda _: begun.set())
@@ -91,7 +91,7 @@ async def test_a_chunk_that_breaks_later():
 
 async def test_a_long_header_is_no_failure():
     async with raw_server(OK.replace(b"\r\n", b"\r\nContent-Security-Policy: " + b"x" * 20_000 + b"\r\n", 1)) as server:
-        assert await get(f"http://{server.address}/") == Outcome(State.SUCCESS)
+        assert await get(f"http://{server.address}/") == HttpOutcome(State.SUCCESS)
 
 
 async def test_a_request_without_an_answer_is_not_sent_again():

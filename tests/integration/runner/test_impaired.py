@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Grown, Started
+from dkronpy.core.model.nodes.messages import ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import State
 from dkronpy.runner.protocol import RunnerError
 from tests.integration.runner.conftest import Agent, fifo, release
@@ -48,7 +48,7 @@ async def test_jobs_run_on_a_python_that_was_built_for_old_systems(agent: Agent,
     key = await agent.start(
         "cat; echo $WORD; cut -d' ' -f6 /proc/$$/stat", payload=b64encode(b"given\n").decode(), env="WORD=süß"
     )
-    session = agent.heard(Started, key)[0].pid
+    session = agent.heard(ExecutionStarted, key)[0].pid
     assert (await agent.end(key)).tail.decode() == f"given\nsüß\n{session}\n"
     ignored = await agent.run("grep SigIgn /proc/self/status", shell="false")
     assert not int(ignored.tail.split()[1], 16) & 1 << signal.SIGPIPE - 1
@@ -61,7 +61,7 @@ async def test_a_run_survives_its_runner_without_pidfds_splice_and_fallocate(age
     impair("pidfd_open,splice,fallocate")
     await agent.connect()
     key = await agent.start(f"echo before; read wait < {fifo(agent)}; echo after")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.kill_runner()
     await agent.connect()
     assert agent.status(key).ended is None

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from dkronpy.core.model.nodes.order import Ended, Grown, Key, Started
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, fifo, release
 
@@ -21,13 +21,13 @@ SECRET = "hunter2,B=\"'x"
 DIGEST = hashlib.sha256(SECRET.encode()).hexdigest()
 
 
-async def start(agent: Agent, command: str = "", /, given: dict[str, str] | None = None, **config: str) -> Key:
+async def start(agent: Agent, command: str = "", /, given: dict[str, str] | None = None, **config: str) -> ExecutionKey:
     """Start an execution with secrets. `given` comes with its trigger."""
     order = msgspec.structs.replace(
         agent.order(command, **config), overrides=given or {}, secrets={"db": SECRET, "pin": "123"}
     )
     assert await agent.runner.start([order]) == {}
-    await agent.until(lambda: agent.heard(Started, order.key) or agent.heard(Ended, order.key))
+    await agent.until(lambda: agent.heard(ExecutionStarted, order.key) or agent.heard(ExecutionEnded, order.key))
     return order.key
 
 
@@ -76,7 +76,7 @@ async def test_returned_data_and_the_reason_why_it_is_not_kept_hide_secrets(agen
 async def test_the_next_runner_masks_secrets_too(agent: Agent):
     command = f'echo "$A"; read wait < {fifo(agent)}; echo "again $A"'
     key = await start(agent, command, env="A={{secret: db}}")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     os.kill(agent.runner.pid, signal.SIGKILL)
     await agent.lost.wait()
     await agent.connect()
@@ -89,7 +89,7 @@ async def test_the_next_runner_masks_secrets_too(agent: Agent):
 async def test_output_is_left_out_if_the_next_runner_can_not_mask_it(agent: Agent, variable: str):
     command = f"""exec env -i A="$A" {variable} sh -c 'echo ready; read wait < {fifo(agent)}; echo "$A"' """
     key = await start(agent, command, env="A={{secret: db}}")
-    await agent.until(lambda: agent.heard(Grown, key))  # the process has its new environment
+    await agent.until(lambda: agent.heard(OutputGrew, key))  # the process has its new environment
     await agent.kill_runner()
     await agent.connect()
     release(agent)
@@ -129,7 +129,7 @@ async def test_a_request_gets_secrets_in_its_headers_and_body(agent: Agent, url:
 
 
 async def test_a_url_gets_secrets_and_no_answer_or_error_shows_them(agent: Agent, url: str):
-    async def get(written: str, secret: str = SECRET) -> Ended:
+    async def get(written: str, secret: str = SECRET) -> ExecutionEnded:
         order = agent.order("", executor="http", method="GET", url=written, timeout="30s")
         assert await agent.runner.start([msgspec.structs.replace(order, secrets={"db": secret})]) == {}
         return await agent.end(order.key)

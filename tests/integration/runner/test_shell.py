@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Grown, Order, Started
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
@@ -41,7 +41,7 @@ async def test_exit_codes_and_signals(agent: Agent, command: str, state: State, 
 async def test_the_fields_of_a_result(agent: Agent):
     key = await agent.start("echo out; echo err >&2; printf end")
     ended = await agent.end(key)
-    (started,) = agent.heard(Started, key)
+    (started,) = agent.heard(ExecutionStarted, key)
     assert started.pid > 0
     assert ended.started == started.at <= ended.finished
     assert ended.tail == b"out\nerr\nend" == agent.output(key)
@@ -69,7 +69,7 @@ async def test_streams_are_interleaved_as_written(agent: Agent):
 
 async def test_growing_output_is_reported_and_can_be_read(agent: Agent):
     key = await agent.start("echo first; read wait < $FIFO; echo second", env=f"FIFO={fifo(agent)}")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     assert agent.output(key) == b"first\n"
     assert agent.runner.read(key, 2, 2) == (2, b"rs")
     assert agent.runner.read(key, 6, 10) == (6, b"")
@@ -81,7 +81,7 @@ async def test_much_output_causes_few_events(agent: Agent):
     key = await agent.start("yes | head -c 300000000 > /dev/stderr")
     ended = await agent.end(key, within=60)
     assert ended.size == 300_000_000
-    told = agent.heard(Grown, key)
+    told = agent.heard(OutputGrew, key)
     assert len(told) <= 4 * (ended.finished - (ended.started or 0)) / 1e9 + 2
 
 
@@ -136,7 +136,7 @@ async def test_the_result_says_why_a_command_cannot_start(
 async def test_the_environment_of_a_run(agent: Agent):
     config = {"command": "env", "env": "A=1,2,B=x=y,C=config"}
     env = {"C": "order", "DKRON_JOB_NAME": "job"}
-    spec = Order("job", 1, 1, "node", "shell", config, env, {"D": "trigger", "B": "trigger"})
+    spec = Dispatch("job", 1, 1, "node", "shell", config, env, {"D": "trigger", "B": "trigger"})
     await agent.runner.start([spec])
     ended = await agent.end(spec.key)
     env = dict(line.split("=", 1) for line in ended.tail.decode().splitlines())
@@ -221,7 +221,7 @@ async def test_a_timeout_ends_grandchildren_too(agent: Agent):
 
 async def test_a_job_that_ignores_term_is_killed_after_the_grace(agent: Agent):
     key = await agent.start("trap '' TERM; echo ready; while :; do sleep 0.05; done", kill_grace="600ms")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     assert await agent.runner.kill(key)
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
@@ -232,7 +232,7 @@ async def test_a_job_that_ignores_term_is_killed_after_the_grace(agent: Agent):
 
 async def test_a_job_has_the_grace_to_clean_up_after_term(agent: Agent):
     key = await agent.start("trap 'sleep 0.3; echo cleaned; exit 5' TERM; echo ready; sleep 1000 & wait")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.state, ended.exit_code, ended.tail) == (
@@ -244,8 +244,8 @@ async def test_a_job_has_the_grace_to_clean_up_after_term(agent: Agent):
 
 async def test_a_stopped_job_is_woken_to_clean_up(agent: Agent):
     key = await agent.start("trap 'echo cleaned; exit 5' TERM; kill -STOP $$", kill_grace="20s")
-    await agent.until(lambda: agent.heard(Started, key))
-    (started,) = agent.heard(Started, key)
+    await agent.until(lambda: agent.heard(ExecutionStarted, key))
+    (started,) = agent.heard(ExecutionStarted, key)
     await eventually(lambda: ") T " in Path(f"/proc/{started.pid}/stat").read_text())
     await agent.runner.kill(key)
     ended = await agent.end(key)
@@ -256,7 +256,7 @@ async def test_child_processes_have_the_grace_too(agent: Agent):
     """The main process dies of TERM at once. Its child takes longer, and the runner waits for it."""
     child = "trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.02; done"
     key = await agent.start(f'sh -c "{child}" & wait', kill_grace="90s")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.state, ended.exit_code) == (State.KILLED, 143)
@@ -301,13 +301,13 @@ async def test_two_hundred_executions_at_once(agent: Agent):
 
 
 async def test_only_a_fault_of_the_node_declines_an_order(agent: Agent) -> None:
-    assert not (await agent.run(command="true", cwd="/no/such/directory")).declined
-    assert not (await agent.run("exit 1")).declined
+    assert not (await agent.run(command="true", cwd="/no/such/directory")).was_declined
+    assert not (await agent.run("exit 1")).was_declined
     usual = resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE)
     resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE, (3, usual[1]))
     try:
         ended = await agent.run("true")
     finally:
         resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE, usual)
-    assert (ended.state, ended.started, ended.declined) == (State.FAILED, None, True)
+    assert (ended.state, ended.started, ended.was_declined) == (State.FAILED, None, True)
     assert "Too many open files" in ended.error

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.runner.directories import Directories
+from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.spool import SpoolOutput
-from dkronpy.runner.supervisor import Supervisor
+from dkronpy.runner.supervisor import ProcessSupervisor
 from dkronpy.runner.system import process
 from tests.integration.runner.conftest import alive
 
@@ -43,14 +43,14 @@ class Listener:
 
 
 @pytest.fixture
-async def supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Supervisor:
+async def supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ProcessSupervisor:
     monkeypatch.setattr(process, "become_subreaper", lambda: None)
-    return Supervisor(Listener(), {}, "spool", Directories(tmp_path))
+    return ProcessSupervisor(Listener(), {}, "spool", RunDirectories(tmp_path))
 
 
-def ended(supervisor: Supervisor, spool: Path, timeout: int = 0) -> LocalExecution:
+def ended(supervisor: ProcessSupervisor, spool: Path, timeout: int = 0) -> LocalExecution:
     """Return an execution whose process has ended, which the supervisor doesn't know yet."""
-    order = Order("job", 1, 1, "node", "shell", {})
+    order = Dispatch("job", 1, 1, "node", "shell", {})
     accepted = Accepted("id", order.key, time.time_ns(), process=True, timeout=timeout, grace=0, memory=0)
     execution = LocalExecution(accepted, SpoolOutput(spool))
     supervisor.start(execution, ShellConfig(argv=("echo", "done")), order)
@@ -59,20 +59,20 @@ def ended(supervisor: Supervisor, spool: Path, timeout: int = 0) -> LocalExecuti
     return execution
 
 
-async def test_what_has_ended_in_time_does_not_time_out(supervisor: Supervisor, tmp_path: Path):
+async def test_what_has_ended_in_time_does_not_time_out(supervisor: ProcessSupervisor, tmp_path: Path):
     ended(supervisor, tmp_path / "out", timeout=10**8)
     async with asyncio.timeout(10):
         assert await supervisor._listener.result is State.SUCCESS
 
 
-async def test_the_next_runner_learns_of_an_end_before_it_is_handled(supervisor: Supervisor, tmp_path: Path):
+async def test_the_next_runner_learns_of_an_end_before_it_is_handled(supervisor: ProcessSupervisor, tmp_path: Path):
     execution = ended(supervisor, tmp_path / "out")
     supervisor.reap()
     reaped = time.time_ns()
     exited = supervisor._listener.exit
-    assert (exited.code, execution.output.head) == (0, b"done\n")
+    assert (exited.code, execution.output.inline_data) == (0, b"done\n")
     await asyncio.sleep(0.001)
-    supervisor.attend()
+    supervisor.poll()
     assert execution.exited == exited
     assert exited.at <= reaped
     assert await supervisor._listener.result is State.SUCCESS

@@ -15,10 +15,10 @@ import psutil
 import pytest
 
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.order import Ended, Grown, Started
-from dkronpy.core.model.runs.execution import RECALLED, State
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
 from dkronpy.runner.journal import Journal, Spawned
-from dkronpy.runner.protocol import LONGEST, RunnerError
+from dkronpy.runner.protocol import MAX_MESSAGE_BYTES, RunnerError
 from dkronpy.runner.spool import spool_name
 from tests.integration.runner.conftest import Agent, alive, fifo, pidfd, release
 from tests.support.faults.small_disk import mounted
@@ -51,13 +51,13 @@ def expected_of_adopted(code: int) -> tuple[State, int | None]:
 
 async def test_an_execution_continues_without_an_agent(agent: Agent):
     key = await agent.start(counting(agent))
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     first = agent.runner.pid
     await agent.runner.close()
     await agent.connect()
     assert agent.runner.pid != first
     known = agent.status(key)
-    assert known.started == agent.heard(Started, key)[0].at
+    assert known.started == agent.heard(ExecutionStarted, key)[0].at
     assert known.ended is None
     assert known.size > 0
     with pidfd(first) as first_ended:
@@ -75,7 +75,7 @@ async def test_results_are_kept_without_an_agent_until_acknowledged(agent: Agent
     key = await agent.start(f"read wait < {fifo(agent)}; echo done; exit 4")
     await agent.runner.close()
     release(agent)
-    await eventually(lambda: not alive(agent.heard(Started, key)[0].pid))
+    await eventually(lambda: not alive(agent.heard(ExecutionStarted, key)[0].pid))
     await agent.connect()
     while (ended := agent.status(key).ended) is None:  # until the runner notices
         await agent.runner.close()
@@ -84,7 +84,7 @@ async def test_results_are_kept_without_an_agent_until_acknowledged(agent: Agent
     await agent.runner.ack([key])
     await agent.runner.close()
     await agent.connect()
-    assert agent.runner.known == ()
+    assert agent.runner.initial_executions == ()
     assert agent.runner.read(key, 0, 10) == (0, b"")
 
 
@@ -104,18 +104,18 @@ async def test_agents_that_start_at_once_start_an_execution_once(spool: Path):
 
 async def test_the_next_runner_follows_an_execution_to_its_end(agent: Agent):
     key = await agent.start(counting(agent))
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     first = agent.runner.pid
     await agent.kill_runner()
     await agent.connect()
     assert agent.runner.pid != first
-    assert agent.status(key).started == agent.heard(Started, key)[0].at
+    assert agent.status(key).started == agent.heard(ExecutionStarted, key)[0].at
     enough(agent)
     ended = await agent.end(key)
     assert (ended.state, ended.exit_code) == expected_of_adopted(7)
     assert ended.tail == counted(ended.tail) == agent.output(key)
     assert ended.sha256
-    assert len(agent.heard(Started, key)) == 1
+    assert len(agent.heard(ExecutionStarted, key)) == 1
 
 
 async def test_no_output_is_lost_when_runners_are_killed_repeatedly(agent: Agent):
@@ -134,10 +134,10 @@ async def test_no_output_is_lost_when_runners_are_killed_repeatedly(agent: Agent
 
 async def test_an_execution_that_ends_without_a_runner_is_lost_but_has_its_output(agent: Agent):
     key = await agent.start(f"echo before; read wait < {fifo(agent)}; exit 3")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.kill_runner()
     release(agent)
-    process = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
+    process = Path(f"/proc/{agent.heard(ExecutionStarted, key)[0].pid}")
     await eventually(lambda: not process.exists())  # ended, and reaped by its new parent
     await agent.connect()
     ended = agent.status(key).ended
@@ -162,17 +162,17 @@ async def test_an_execution_never_starts_twice(agent: Agent):
     assert spec.key in await agent.runner.start([spec])
     await agent.kill_runner()
     await agent.connect()
-    assert agent.runner.known == ()
+    assert agent.runner.initial_executions == ()
     assert spec.key in await agent.runner.start([spec])
     assert counter.read_text() == "x\n"
 
 
 async def test_an_order_for_an_execution_that_has_ended_gets_its_result_again(agent: Agent):
-    async def answer() -> Ended:
-        before = len(agent.heard(Ended, spec.key))
+    async def answer() -> ExecutionEnded:
+        before = len(agent.heard(ExecutionEnded, spec.key))
         await agent.runner.start([spec])
-        await agent.until(lambda: agent.heard(Ended, spec.key)[before:])
-        return agent.heard(Ended, spec.key)[-1]
+        await agent.until(lambda: agent.heard(ExecutionEnded, spec.key)[before:])
+        return agent.heard(ExecutionEnded, spec.key)[-1]
 
     spec = agent.order("exit 3")
     first = await answer()
@@ -181,13 +181,13 @@ async def test_an_order_for_an_execution_that_has_ended_gets_its_result_again(ag
     await agent.kill_runner()
     await agent.connect()
     recalled = await answer()
-    assert (recalled.state, recalled.error) == (State.FAILED, RECALLED)
+    assert (recalled.state, recalled.error) == (State.FAILED, RECALLED_ERROR)
 
 
 async def test_an_unrecorded_process_is_found_by_its_mark(agent: Agent):
     """The runner died right after it started a process, so its journal has only the order."""
     key = await agent.start(counting(agent), timeout="1h")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.kill_runner()
     journal = Journal(agent.spool / "journal")
     records = [record for record in journal.replay() if not isinstance(record, Spawned)]
@@ -220,11 +220,11 @@ async def test_an_execution_that_may_have_started_is_lost(agent: Agent):
 async def test_timeout_and_grace_outlive_the_runner(agent: Agent):
     deaf = "trap 'echo deaf' TERM; echo ready; while :; do sleep 0.05; done"
     key = await agent.start(deaf, timeout="2s", kill_grace="3s")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     await agent.kill_runner()
     await agent.connect()
     await eventually(lambda: b"deaf" in agent.output(key))  # TERM was sent
-    assert not agent.heard(Ended, key)
+    assert not agent.heard(ExecutionEnded, key)
     await agent.kill_runner()
     await agent.connect()
     ended = await agent.end(key)
@@ -235,7 +235,7 @@ async def test_timeout_and_grace_outlive_the_runner(agent: Agent):
 
 async def test_an_adopted_execution_can_be_killed(agent: Agent):
     key = await agent.start("setsid sleep 1000 & echo $!; wait")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     child = int(agent.output(key))
     await agent.kill_runner()
     await agent.connect()
@@ -251,7 +251,7 @@ async def test_an_adopted_execution_that_has_redirected_its_output(agent: Agent)
         os.mkfifo(agent.spool / pipe)
     child = f"read wait < {agent.spool}/go; echo child; sleep 0.5"
     key = await agent.start(f"({child}) & exec cat {agent.spool}/end > /dev/null 2>&1")
-    main = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
+    main = Path(f"/proc/{agent.heard(ExecutionStarted, key)[0].pid}")
     await eventually(lambda: (main / "comm").read_text() == "cat\n")
     await agent.kill_runner()
     await agent.connect()
@@ -298,7 +298,7 @@ async def test_an_idle_runner_without_an_agent_ends(agent: Agent):
     with pidfd(pid) as ended:
         await agent.runner.close()
         release(agent)
-        await eventually(lambda: not alive(agent.heard(Started, key)[0].pid))
+        await eventually(lambda: not alive(agent.heard(ExecutionStarted, key)[0].pid))
         await agent.connect()
         assert alive(pid), "the runner must wait until the run is acknowledged"
         await agent.runner.ack([key])
@@ -308,7 +308,7 @@ async def test_an_idle_runner_without_an_agent_ends(agent: Agent):
         await agent.runner.close()
         await ended()
     await agent.connect()
-    assert (agent.runner.spool, agent.runner.known) == (spool, ())
+    assert (agent.runner.spool, agent.runner.initial_executions) == (spool, ())
 
 
 async def test_after_term_a_runner_finishes_its_executions_and_the_agent_starts_another(agent: Agent):
@@ -350,7 +350,7 @@ async def test_calls_fail_when_the_runner_is_gone(agent: Agent):
     [
         (os.urandom(4096), b""),
         (b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", b""),
-        ((LONGEST + 1).to_bytes(4, "big") + b"x", b""),
+        ((MAX_MESSAGE_BYTES + 1).to_bytes(4, "big") + b"x", b""),
         (b"\0\0\0\x05\x92\xa3ack\x01", b""),
         (b"\0\0\0\x08\x93\xa4kill\x01\xc0", b""),
         (b"\0\0\0\x09\x92\xa5hello\x91\x63", b"versions (99,)"),
@@ -377,12 +377,12 @@ async def test_garbage_on_the_socket_does_not_stop_the_runner(agent: Agent, garb
 
 
 async def test_a_newer_agent_uses_the_common_version(agent: Agent, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (1, 2, 3))
+    monkeypatch.setattr("dkronpy.runner.protocol.SUPPORTED_VERSIONS", (1, 2, 3))
     newer = Agent(agent.spool)
     await newer.connect()
     assert (await newer.run("echo old")).tail == b"old\n"
     await newer.runner.close()
-    monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (2, 3))
+    monkeypatch.setattr("dkronpy.runner.protocol.SUPPORTED_VERSIONS", (2, 3))
     with pytest.raises(RunnerError, match="protocol versions"):
         await RunnerClient.connect(agent.spool, lambda _: None, lambda: None)
 
@@ -522,6 +522,6 @@ async def test_a_compacted_journal_still_has_all_executions(agent: Agent, monkey
         done += batch
     await agent.kill_runner()
     await agent.connect()
-    assert {run.key for run in agent.runner.known} == {going, waiting}
+    assert {run.key for run in agent.runner.initial_executions} == {going, waiting}
     assert len(await agent.runner.start([done[0], done[-1]])) == 2
     assert (await agent.end(going)).state in {State.FAILED, State.LOST}

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Ended, Started
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.slots import slots
+from dkronpy.runner.slots import list_slots
 from tests.integration.runner.conftest import Agent, fifo, pidfd, release
 from tests.support.waiting import eventually
 
@@ -41,7 +41,7 @@ async def test_five_restarts_during_an_execution(agent: Agent):
     counter = agent.spool / "counter"
     orders = [agent.order(f"echo x >> {counter}; read wait < {fifo(agent)}; exit 5")]
     await agent.runner.start(orders)
-    await agent.until(lambda: agent.heard(Started, orders[0].key))
+    await agent.until(lambda: agent.heard(ExecutionStarted, orders[0].key))
     first = agent.runner.pid
     for _ in range(5):
         await agent.runner.close()
@@ -52,7 +52,7 @@ async def test_five_restarts_during_an_execution(agent: Agent):
         assert await agent.runner.start(orders[-1:]) == {}
         await agent.end(orders[-1].key)
         await agent.runner.ack([orders[-1].key])
-    assert len(slots(agent.spool)) <= 4
+    assert len(list_slots(agent.spool)) <= 4
     with pidfd(first) as first_ended:
         release(agent)
         assert (await agent.end(orders[0].key)).exit_code == 5
@@ -83,7 +83,7 @@ async def test_both_runners_are_killed(agent: Agent):
             await ended()
     await agent.lost.wait()
     await agent.connect()
-    assert {run.key for run in agent.runner.known} == {keys[0], keys[2]}
+    assert {run.key for run in agent.runner.initial_executions} == {keys[0], keys[2]}
     for number in range(2):
         release(agent, f"fifo{number}")
         assert (await agent.end(keys[2 * number])).tail.startswith(b"%d\nend\n" % number)
@@ -125,7 +125,7 @@ async def test_orders_that_an_earlier_runner_has_not_read_yet(agent: Agent):
     await eventually(lambda: is_locked(agent.spool / "starting"))
     os.kill(first, signal.SIGCONT)
     await connecting
-    known = {run.key for run in agent.runner.known}
+    known = {run.key for run in agent.runner.initial_executions}
     missing = [order for order in orders if order.key not in known]
     assert await agent.runner.start(missing) == {}
     for order in orders:
@@ -158,7 +158,7 @@ async def test_nothing_is_imported_once_a_runner_serves(spool: Path, tmp_path: P
         await agent.run(executor="http", method="GET", url="http://127.0.0.1:1/", expectBody="(a+)+$"),
     ]
     assert ends[1].data == '{"a":[1,2]}'
-    await agent.runner.ack([ended.key for ended in ends if isinstance(ended, Ended)])
+    await agent.runner.ack([ended.key for ended in ends if isinstance(ended, ExecutionEnded)])
     assert seen.read_text().removeprefix(before) == ""
     await agent.clean_up()
 

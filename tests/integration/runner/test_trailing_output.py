@@ -7,7 +7,7 @@ import os
 import signal
 from pathlib import Path
 
-from dkronpy.core.model.nodes.order import Grown, Started
+from dkronpy.core.model.nodes.messages import ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
@@ -64,7 +64,7 @@ async def test_a_left_behind_service_can_write_after_the_runner_is_idle(agent: A
 
 async def test_the_next_runner_knows_the_exit_code_and_reads_on(agent: Agent):
     key = await agent.start(f"(read wait < {fifo(agent)}; echo late) & echo early; exit 3")
-    leader = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
+    leader = Path(f"/proc/{agent.heard(ExecutionStarted, key)[0].pid}")
     await eventually(lambda: not leader.exists())
     await eventually(lambda: b"exited" in (agent.spool / "journal").read_bytes())
     await agent.kill_runner()
@@ -76,7 +76,7 @@ async def test_the_next_runner_knows_the_exit_code_and_reads_on(agent: Agent):
 
 async def test_a_run_can_be_killed_while_its_output_is_awaited(agent: Agent):
     key = await agent.start("(while sleep 0.1; do echo more; done) & echo $!")
-    await agent.until(lambda: agent.heard(Grown, key))
+    await agent.until(lambda: agent.heard(OutputGrew, key))
     left = int(agent.output(key).split()[0])
     async with asyncio.timeout(30):
         assert await agent.runner.kill(key)

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from dkronpy.core.model.nodes.order import Grown
+from dkronpy.core.model.nodes.messages import OutputGrew
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.waiting import eventually
@@ -60,7 +60,7 @@ async def test_a_run_ends_although_another_run_has_ended_its_process(agent: Agen
     first = await agent.start(f'echo "$DKRON_RUN" > {mark}.new && mv {mark}.new {mark}; {BUSY}')
     await eventually(mark.exists)
     second = await agent.start(f"exec env DKRON_RUN={mark.read_text().strip()} sh -c 'echo ready; {BUSY}'")
-    await agent.until(lambda: agent.heard(Grown, second))
+    await agent.until(lambda: agent.heard(OutputGrew, second))
     assert await agent.runner.kill(first)
     assert (await agent.end(first)).state is State.KILLED
     ended = await agent.end(second)

@@ -28,12 +28,12 @@ async def test_signals_reach_only_the_watched_process(pidfd_open, monkeypatch: p
         watch.on_end(ended.set)
         await asyncio.sleep(0.001)
         assert not ended.is_set()
-        watch.send(signal.SIGKILL)
+        watch.send_signal(signal.SIGKILL)
         async with waiting(30, "the watch notices the end"):
             await ended.wait()
-        assert watch.failure_code() == -signal.SIGKILL
+        assert watch.read_zombie_exit_code() == -signal.SIGKILL
         assert process.wait() == -signal.SIGKILL
         monkeypatch.setattr(os, "kill", lambda *_: pytest.fail("another process may have this pid by now"))
-        watch.send(signal.SIGKILL)
+        watch.send_signal(signal.SIGKILL)
     with pytest.raises(ProcessLookupError):
         ProcessWatch(process.pid)

@@ -17,12 +17,12 @@ from dkronpy.cluster.discovery.rest import fetch
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.http import parse_http
 from dkronpy.executors import Context
-from dkronpy.executors.docker.engine import Engine
+from dkronpy.executors.docker.engine import EngineClient
 from dkronpy.executors.docker.options import find_address
 from dkronpy.executors.found import find, read
-from dkronpy.features.alerts.messages.http import send
-from dkronpy.runner.http import HttpClient
-from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context, renewed_context
+from dkronpy.features.alerts.messages.http import send_request
+from dkronpy.runner.http import HttpJobClient
+from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context, reloading_context
 from tests.support.certificates import Authority
 from tests.support.executors.brokers import Nats
 from tests.support.features.notifying import World, failed, notification
@@ -79,7 +79,7 @@ async def get(url: str, tls: ssl.SSLContext) -> list[str]:
         return await response.json()
 
 
-@pytest.mark.parametrize("make", [client_context, renewed_context])
+@pytest.mark.parametrize("make", [client_context, reloading_context])
 async def test_kubernetes_brokers_stores_and_the_client(url, folder, make):
     assert await get(url, make("it", TlsFiles(folder / "ca.pem"))) == ["hello"]
 
@@ -94,14 +94,14 @@ async def test_an_authority_that_is_not_trusted_is_still_refused(url, folder):
 @pytest.mark.parametrize("named", [False, True])
 async def test_http_jobs(url, folder, named):
     config = {"method": "GET", "url": url} | ({"tlsRootCAsFile": str(folder / "ca.pem")} if named else {})
-    client = HttpClient()
+    client = HttpJobClient()
     outcome = await client.run(parse_http(config), lambda _: None)
     await client.close()
     assert (outcome.state, outcome.error) == (State.SUCCESS, "")
 
 
 async def test_web_hooks(url):
-    assert await send("POST", url, b"", "the web hook") == b'["hello"]'
+    assert await send_request("POST", url, b"", "the web hook") == b'["hello"]'
 
 
 async def test_discovery(url):
@@ -109,13 +109,13 @@ async def test_discovery(url):
 
 
 async def test_the_identity_provider(url):
-    assert await provider.call(url, list[str], None) == ["hello"]
+    assert await provider.fetch_json(url, list[str], None) == ["hello"]
 
 
 async def test_dockers_engine(url, folder):
     (folder / "client.pem").rename(folder / "cert.pem")
     (folder / "client.key").rename(folder / "key.pem")
-    async with Engine(find_address(url, {"DOCKER_CERT_PATH": str(folder)})) as engine:
+    async with EngineClient(find_address(url, {"DOCKER_CERT_PATH": str(folder)})) as engine:
         assert await engine.call("GET", "/info") == ["hello"]
 
 

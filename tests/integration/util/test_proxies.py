@@ -14,8 +14,8 @@ import pytest
 
 from dkronpy.api.auth.oidc import provider
 from dkronpy.core.model.runs.execution import State
-from dkronpy.features.alerts.messages.http import NotSent, send
-from dkronpy.features.alerts.watchdog.heartbeat import call_monitor
+from dkronpy.features.alerts.messages.http import DeliveryError, send_request
+from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
 from tests.integration.runner.test_http_failures import failure, get, redirect
 from tests.support.mentions import Mentions
 from tests.support.outside.raw_server import RawServer, raw_server, stall
@@ -52,19 +52,19 @@ async def job(url: str) -> None:
 
 
 async def notification(url: str) -> None:
-    await send("GET", url, b"", "the web hook")
+    await send_request("GET", url, b"", "the web hook")
 
 
 async def sign_in(url: str) -> None:
     with pytest.raises(provider.ProviderError, match="gave an answer"):
-        await provider.call(url, int, None)
+        await provider.fetch_json(url, int, None)
 
 
 async def heartbeat(url: str) -> None:
     asked: asyncio.Queue[None] = asyncio.Queue()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("dkronpy.features.alerts.watchdog.heartbeat.HEARTBEAT_INTERVAL", 0)
-        task = asyncio.create_task(call_monitor(url, lambda: asked.put_nowait(None) or True))
+        patch.setattr("dkronpy.features.alerts.watchdog.heartbeat.HEARTBEAT_INTERVAL_SECONDS", 0)
+        task = asyncio.create_task(send_heartbeats(url, lambda: asked.put_nowait(None) or True))
         for _ in range(2):  # before and after a call
             await asked.get()
         task.cancel()
@@ -114,7 +114,7 @@ async def test_a_proxy_that_refuses_a_tunnel(monkeypatch: pytest.MonkeyPatch):
         message = await failure(f"https://{place}/")
         assert str(message) == Mentions("407 … https_proxy")
         assert "ann:" not in message
-        with pytest.raises(NotSent, match=re.escape(message)):
+        with pytest.raises(DeliveryError, match=re.escape(message)):
             await notification(f"https://{place}/")
     assert proxy.heard[0].startswith(f"CONNECT {place} HTTP/1.1\r\n")
     assert LOGIN in proxy.heard[0]
@@ -145,7 +145,7 @@ async def test_a_proxy_that_can_not_be_used(monkeypatch: pytest.MonkeyPatch):
         message = await failure(url)
         assert str(message) == Mentions(facts)
         assert "hunter2" not in message
-        with pytest.raises(NotSent, match=re.escape(message)):
+        with pytest.raises(DeliveryError, match=re.escape(message)):
             await notification(url)
-        with pytest.raises(provider.ProviderDown, match=re.escape(message)):
-            await provider.call(url, int, None)
+        with pytest.raises(provider.ProviderDownError, match=re.escape(message)):
+            await provider.fetch_json(url, int, None)

@@ -6,7 +6,7 @@ import aiohttp
 import pytest
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.features.alerts.messages.http import send
+from dkronpy.features.alerts.messages.http import send_request
 from dkronpy.features.alerts.watchdog.heartbeat import _call
 from tests.integration.runner.test_http_failures import get, redirect
 from tests.support.outside.raw_server import OK, raw_server
@@ -35,14 +35,14 @@ async def test_the_url_of_a_redirect(written: str, sent: str) -> None:
 
 async def test_the_urls_of_a_channel_and_of_the_heartbeat() -> None:
     async with raw_server() as server, aiohttp.ClientSession() as session:
-        await send("POST", f"http://{server.address}{SIGNED}", b"", "the web hook")
+        await send_request("POST", f"http://{server.address}{SIGNED}", b"", "the web hook")
         assert await _call(session, f"http://{server.address}{SIGNED}") is None
     assert [request.split()[1] for request in server.heard] == [SIGNED, SIGNED]
 
 
 async def test_a_channel_may_answer_with_a_large_cookie() -> None:
     async with raw_server(OK.replace(b"\r\n", b"\r\nSet-Cookie: a=" + b"x" * 12_000 + b"\r\n", 1)) as server:
-        assert await send("POST", f"http://{server.address}", b"", "the web hook") == b"ok"
+        assert await send_request("POST", f"http://{server.address}", b"", "the web hook") == b"ok"
 
 
 @pytest.mark.parametrize(

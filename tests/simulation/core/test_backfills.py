@@ -72,7 +72,9 @@ def test_every_fire_runs_once_while_the_job_continues(seed: int) -> None:
     for job in jobs:
         found = done(world, job.name)
         assert sorted(e.fire for e in found) == list(world.store.backfills[job.name].fires)
-        assert all(e.state.ran and e.group > e.fire and e.origin is not None and e.origin.by == "ann" for e in found)
+        assert all(
+            e.state.may_have_run and e.group > e.fire and e.origin is not None and e.origin.by == "ann" for e in found
+        )
         progress = world.store.states[job.name].backfill
         assert progress is not None
         assert (progress.started, progress.ended > 0) == (counts[job.name], True)
@@ -90,12 +92,12 @@ def play(at: int) -> OneFault:
     world.take_lead()
     world.put(Job("a", 0, schedule="@manually", tags={"node": "n1"}))
     world.advance(SECOND)
-    if world.board is None:
+    if world.scheduler is None:
         world.take_lead()
     world.backfill("a", wanted(world, 3, parallel=2))
     for _ in range(10):
         world.advance(SECOND // 2)
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
         world._attach(world.nodes["n1"])
     return world
@@ -184,8 +186,8 @@ def test_a_backfill_ends_with_its_job() -> None:
     world.advance(SECOND)
     world.delete("a")
     del world.store.backfills["a"]
-    assert world.board is not None
-    world.board.inbox.backfills.append(("a", None))
+    assert world.scheduler is not None
+    world.scheduler.inbox.backfills.append(("a", None))
     world.advance(10 * SECOND)
     world.put(Job("a", 0, schedule="@manually", tags={"node": "n1"}))
     world.advance(10 * SECOND)

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.planner.timing.exclusions import pack, unpack
+from dkronpy.core.planner.timing.exclusions import pack_fires, unpack_fires
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import run
@@ -63,7 +63,7 @@ def check(world: Clocked, names: list[str]) -> None:
     for e in world.history.values():
         if e.trigger is Trigger.SCHEDULE and e.attempt <= 1:
             records.setdefault((e.job, e.fire), []).append(e.state)
-            assert e.count > 1 or (e.job, e.fire) in ran or not e.state.ran
+            assert e.count > 1 or (e.job, e.fire) in ran or not e.state.may_have_run
     assert not [key for key, states in records.items() if len(states) > 1]
     assert all(fire <= world.now or (name, fire) in ran for name, fire in records), "a future fire has a record"
     begin, end = world.right[0][0] // SECOND + 1, world.now // SECOND
@@ -145,7 +145,10 @@ def test_early_fires_do_not_run_again_after_the_job_was_deleted_and_created_agai
     world.put(Job("job", 0, schedule="* * * * * *", tags={"node": "n1"}))
     ordered: list[object] = []
     carry_out = world._carry_out
-    world._carry_out = lambda step: (ordered.extend(dispatch.order.key for dispatch in step.orders), carry_out(step))  # type: ignore[method-assign, assignment, return-value]
+    world._carry_out = lambda step: (
+        ordered.extend(dispatch.dispatch.key for dispatch in step.dispatches),
+        carry_out(step),
+    )  # type: ignore[method-assign, assignment, return-value]
     world.advance(700 * SECOND)
     assert len(ordered) > 600
     assert not set(early) & set(ordered)
@@ -156,9 +159,9 @@ def test_early_fires_do_not_run_again_after_the_job_was_deleted_and_created_agai
 def order_and_die(world: World) -> None:
     """Let the leader die between its commit of an order and sending it."""
     carry_out = world._carry_out
-    with patch.object(world, "_carry_out", lambda step: world.crash() if step.orders else carry_out(step)):
+    with patch.object(world, "_carry_out", lambda step: world.crash() if step.dispatches else carry_out(step)):
         world.advance(SECOND)
-    assert world.board is None
+    assert world.scheduler is None
 
 
 def test_an_order_that_never_arrived_is_skipped_if_its_job_was_deleted() -> None:
@@ -196,6 +199,6 @@ def test_an_early_order_that_never_arrived_leaves_its_fire_to_the_next_job() -> 
 
 def test_packed_fires_are_small() -> None:
     day = [1_800_000_000 * SECOND + second * SECOND for second in range(86_400)]
-    assert len(pack(day)) < 2000
-    assert list(unpack(pack(day))) == day
-    assert list(unpack(pack(()))) == []
+    assert len(pack_fires(day)) < 2000
+    assert list(unpack_fires(pack_fires(day))) == day
+    assert list(unpack_fires(pack_fires(()))) == []

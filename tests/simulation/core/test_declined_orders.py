@@ -8,10 +8,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.core.model.job import Job, JobStatus, Retry, RetryTarget
-from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.execution import Declined, Execution, State
-from dkronpy.core.planner.placement.start_failures import IN_A_ROW, PASSED_OVER, REMEMBERED
+from dkronpy.core.planner.placement.start_failures import (
+    DEPRIORITIZATION_NS,
+    FAILED_STARTS_THRESHOLD,
+    FAILURE_MEMORY_NS,
+)
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
@@ -35,34 +40,34 @@ class Declining(Absences):
         self.forbidden: set[tuple[str, str]] = set()
         """Pairs of a job and a node that refuses it."""
         self.without_runner: set[str] = set()
-        self.declined: list[Key] = []
+        self.declined: list[ExecutionKey] = []
         self.duration = SECOND // 4
         self.take_lead()
 
     def set_runner(self, name: str, *, works: bool) -> None:
         (self.without_runner.discard if works else self.without_runner.add)(name)
-        if self.board is not None:
+        if self.scheduler is not None:
             self._attach(self.nodes[name])
 
-    def starts(self, job: str = "job") -> list[Key]:
+    def starts(self, job: str = "job") -> list[ExecutionKey]:
         return [key for node in self.nodes.values() for key in node.starts if key[0] == job]
 
     def failing(self) -> dict[str, str]:
-        assert self.board is not None
-        return self.board.start_failures.failing(self.now)
+        assert self.scheduler is not None
+        return self.scheduler.start_failures.failing_nodes(self.now)
 
     def _attach(self, node: SimulatedNode) -> None:
         super()._attach(node)
-        if self.board is not None and node.name in self.without_runner:
-            inventories = self.board.inbox.inventories
+        if self.scheduler is not None and node.name in self.without_runner:
+            inventories = self.scheduler.inbox.inventories
             inventories[-1] = node.name, msgspec.structs.replace(inventories[-1][1], fault=NO_RUNNER)
 
     def _carry_out(self, step: Step) -> None:
-        step.orders = [each for each in step.orders if self._takes(each.order.key)]
+        step.dispatches = [each for each in step.dispatches if self._takes(each.dispatch.key)]
         super()._carry_out(step)
 
-    def _takes(self, key: Key) -> bool:
-        assert self.board is not None
+    def _takes(self, key: ExecutionKey) -> bool:
+        assert self.scheduler is not None
         job, _, _, node = key
         refused = (job, node) in self.forbidden
         if node in self.without_runner:
@@ -71,8 +76,8 @@ class Declining(Absences):
             return True
         self.declined.append(key)
         error = FORBIDDEN if refused else FULL_DISK
-        self.board.inbox.ended.append(
-            Ended(key, State.FAILED, None, self.now, error=error, refused=refused, unable=not refused)
+        self.scheduler.inbox.ended.append(
+            ExecutionEnded(key, State.FAILED, None, self.now, error=error, refused=refused, unable=not refused)
         )
         return False
 
@@ -96,7 +101,10 @@ def test_a_declined_order_runs_elsewhere_as_the_same_attempt() -> None:
     world.full = {"n1"}
     runs = [triggered(world) for _ in range(12)]
     assert {tuple((one.node, one.attempt, one.state) for one in each) for each in runs} == {(("n2", 1, State.SUCCESS),)}
-    assert Counter(each[0].declined for each in runs) == {(Declined("n1", FULL_DISK),): IN_A_ROW, (): 12 - IN_A_ROW}
+    assert Counter(each[0].declined for each in runs) == {
+        (Declined("n1", FULL_DISK),): FAILED_STARTS_THRESHOLD,
+        (): 12 - FAILED_STARTS_THRESHOLD,
+    }
     state = world.store.states["job"]
     assert (state.success_count, state.error_count, state.status, state.outage) == (12, 0, JobStatus.SUCCESS, None)
     assert not world.store.runs
@@ -115,7 +123,7 @@ def test_the_last_node_that_fits_gives_its_reason() -> None:
 def test_no_node_gets_a_run_twice(tags: dict[str, str]) -> None:
     world = with_job(tags=tags)
     world.full = {"n1"}
-    for _ in range(2 * IN_A_ROW):
+    for _ in range(2 * FAILED_STARTS_THRESHOLD):
         assert [(one.node, one.state) for one in triggered(world)] == [("n1", State.FAILED), ("n2", State.SUCCESS)]
 
 
@@ -128,7 +136,7 @@ def test_a_run_on_two_nodes_gets_the_two_that_work() -> None:
 
 @pytest.mark.parametrize("on", list(RetryTarget))
 def test_a_declined_retry_changes_its_node_only_if_the_job_allows_that(on: RetryTarget) -> None:
-    world = with_job(nodes=3, retries=1, retry=Retry(initial=2 * SECOND, on=on))
+    world = with_job(nodes=3, retries=1, retry=RetryPolicy(initial=2 * SECOND, on=on))
     world.fail_rate = 1
     group = world.trigger("job")
     world.advance(SECOND + SECOND // 2)
@@ -146,12 +154,12 @@ def test_a_declined_retry_changes_its_node_only_if_the_job_allows_that(on: Retry
 def test_a_node_that_fails_all_starts_is_passed_over_and_tried_again() -> None:
     world = with_job(schedule=EACH_SECOND)
     world.full = {"n1"}
-    world.advance(PASSED_OVER)
-    assert (len(world.declined), world.failing()) == (IN_A_ROW, {"n1": FULL_DISK})
-    world.advance(PASSED_OVER)
-    assert len(world.declined) == IN_A_ROW + 1
+    world.advance(DEPRIORITIZATION_NS)
+    assert (len(world.declined), world.failing()) == (FAILED_STARTS_THRESHOLD, {"n1": FULL_DISK})
+    world.advance(DEPRIORITIZATION_NS)
+    assert len(world.declined) == FAILED_STARTS_THRESHOLD + 1
     world.full = set()
-    world.advance(2 * PASSED_OVER)
+    world.advance(2 * DEPRIORITIZATION_NS)
     assert world.nodes["n1"].starts
     assert world.failing() == {}
 
@@ -169,10 +177,10 @@ def test_a_node_that_is_passed_over_gets_the_runs_that_no_other_can_take() -> No
 def test_a_node_without_further_orders_stops_counting_as_failing() -> None:
     world = with_job(nodes=1)
     world.full = {"n1"}
-    for _ in range(IN_A_ROW):
+    for _ in range(FAILED_STARTS_THRESHOLD):
         triggered(world)
     assert world.failing()
-    world.advance(REMEMBERED, tick=REMEMBERED)
+    world.advance(FAILURE_MEMORY_NS, tick=FAILURE_MEMORY_NS)
     assert not world.failing()
 
 
@@ -180,7 +188,7 @@ def test_a_node_that_refuses_one_job_still_gets_the_others() -> None:
     world = with_job(schedule=EACH_SECOND)
     world.put(Job("other", 0, schedule=EACH_SECOND, tags=ONE))
     world.forbidden = {("job", "n1")}
-    world.advance(PASSED_OVER - SECOND)
+    world.advance(DEPRIORITIZATION_NS - SECOND)
     assert len(world.declined) == 1
     assert sum(key[3] == "n1" for key in world.starts("other")) > 15
     assert (world.store.states["job"].error_count, world.failing()) == (0, {})
@@ -222,15 +230,15 @@ def test_a_declined_order_is_not_repeated_while_its_report_waits() -> None:
     world.full = set(world.nodes)
     world.trigger("job")
     assert world.step()
-    assert world.board is not None
-    (report,) = world.board.inbox.ended
-    world.board.inbox.ended.clear()
+    assert world.scheduler is not None
+    (report,) = world.scheduler.inbox.ended
+    world.scheduler.inbox.ended.clear()
     world.full = set()
     world.set_runner(report.key[3], works=True)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("dkronpy.core.planner.plan.apply_results", lambda *_: None)
-        world.board.inbox.ended.append(report)
-        assert plan(world.board, world.now, 100) is None
+        world.scheduler.inbox.ended.append(report)
+        assert plan(world.scheduler, world.now, 100) is None
     world.advance(3 * SECOND)
     assert len(world.starts()) == 1
 
@@ -241,7 +249,7 @@ def test_no_fire_starts_twice_whatever_happens(seed: int) -> None:
     world.fail_rate = 0.2
     counts = {"one": 1, "two": 2}
     for name, count in counts.items():
-        retry = Retry(initial=SECOND, on=RetryTarget.ANY)
+        retry = RetryPolicy(initial=SECOND, on=RetryTarget.ANY)
         world.put(Job(name, 0, schedule=EACH_SECOND, tags={"dc": f"eu:{count}"}, retries=seed % 3, retry=retry))
     for _ in range(40):
         world.full = {name for name in world.nodes if world.rng.random() < 0.4}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
+from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
 from dkronpy.core.values.units import SECOND
@@ -16,7 +16,7 @@ EVER = 10**9 * SECOND
 NARROW = 2 * SECOND
 
 
-def after(*parents: str | Parent, require: Require = Require.ALL, window: int = EVER) -> Dependency:
+def after(*parents: str | Parent, require: RequiredParents = RequiredParents.ALL, window: int = EVER) -> Dependency:
     found = tuple(Parent(parent) if isinstance(parent, str) else parent for parent in parents)
     return Dependency(found, require, window)
 
@@ -58,10 +58,17 @@ def test_every_run_of_a_parent_counts_once_whatever_happens(seed: int) -> None:
     world.take_lead()
     for name, schedule in (("a", "*/2 * * * * *"), ("b", "*/3 * * * * *"), ("c", "@every 5s")):
         world.put(Job(name, 0, schedule=schedule, tags={"node": "n1"}))
-    world.put(child("all", after("a", "b", Parent("c", Outcome.COMPLETION))))
+    world.put(child("all", after("a", "b", Parent("c", ParentOutcome.COMPLETION))))
     world.put(child("near", after("a", "b", window=NARROW)))
-    world.put(child("any", after(Parent("a", Outcome.FAILURE), Parent("c", Outcome.COMPLETION), require=Require.ANY)))
-    world.put(child("below", after(Parent("all", Outcome.COMPLETION))))
+    world.put(
+        child(
+            "any",
+            after(
+                Parent("a", ParentOutcome.FAILURE), Parent("c", ParentOutcome.COMPLETION), require=RequiredParents.ANY
+            ),
+        )
+    )
+    world.put(child("below", after(Parent("all", ParentOutcome.COMPLETION))))
     wide = [Job(f"wide-{number}", 0, parent_job="c", tags={"node": "n1"}) for number in range(70)]
     for job in wide:
         world.put(job)
@@ -72,7 +79,7 @@ def test_every_run_of_a_parent_counts_once_whatever_happens(seed: int) -> None:
     quiet(world)
     quiet(world)
     a, b, c = groups(world, "a", State.SUCCESS), groups(world, "b", State.SUCCESS), groups(world, "c", *State)
-    c = {group: execution for group, execution in c.items() if execution.state.ran}
+    c = {group: execution for group, execution in c.items() if execution.state.may_have_run}
     assert len(groups(world, "all")) == min(len(a), len(b), len(c))
     check_used_once(world, "all", EVER, 3)
     check_used_once(world, "near", NARROW, 2)
@@ -113,11 +120,11 @@ def play(at: int) -> OneFault:
         world.trigger(name)
         for _ in range(4):
             world.advance(SECOND // 2)
-            if world.board is None:
+            if world.scheduler is None:
                 world.take_lead()
     for _ in range(8):
         world.advance(SECOND)
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
         world._attach(world.nodes["n1"])  # a report is lost only with its session
     return world
@@ -190,7 +197,7 @@ def test_changed_parents_start_over() -> None:
     world.put(child("both", after("a", "b", window=EVER - 1)))
     world.advance(SECOND)
     assert world.store.states["both"].met
-    world.put(child("both", after("a", Parent("b", Outcome.COMPLETION))))
+    world.put(child("both", after("a", Parent("b", ParentOutcome.COMPLETION))))
     world.advance(SECOND)
     assert not world.store.states["both"].met
     ask(world, "b", "a")
@@ -198,7 +205,7 @@ def test_changed_parents_start_over() -> None:
 
 
 def test_a_disabled_dependent_is_recorded_as_skipped() -> None:
-    world = quick(after("a", "b", require=Require.ANY))
+    world = quick(after("a", "b", require=RequiredParents.ANY))
     world.put(Job("both", 0, depends_on=after("a", "b"), disabled=True, tags={"node": "n1"}))
     world.advance(SECOND)
     ask(world, "a", "b")

@@ -10,7 +10,7 @@ from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, ScheduleEntry
 from dkronpy.core.model.runs.execution import Obstacle, Reason, State
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
@@ -44,7 +44,7 @@ def test_every_fire_follows_the_calendar_of_its_time(changes, outage, policy, se
     begun = world.store.jobs["a"].since
     for pause, calendar in changes:
         world.advance(pause * SECOND, tick=SECOND)
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
         world.calendar("c", calendar)
     world.crash()
@@ -52,19 +52,19 @@ def test_every_fire_follows_the_calendar_of_its_time(changes, outage, policy, se
     world.take_lead()
     for _ in range(5):
         world.advance(2 * SECOND, tick=SECOND)
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
     world.faults = False
     world.settle()
     world.advance(10 * SECOND, tick=SECOND)
     end = world.now
     records = {e.key: e for e in world.history.values()}
-    records |= {e.key: e for record in world.store.runs.values() for e in record.unpacked()}
-    exclusions, schedule = Exclusions(world.store.calendars), compiled(JOB)
+    records |= {e.key: e for record in world.store.runs.values() for e in record.unpack()}
+    exclusions, schedule = Exclusions(world.store.calendars), compile_schedule(JOB)
     fires: dict[int, bool] = {}
     fire = next_fire(JOB, schedule, begun)
     while fire is not None and fire <= end:
-        fires[fire] = exclusions.at(JOB, fire) is not None
+        fires[fire] = exclusions.find(JOB, fire) is not None
         fire = next_fire(JOB, schedule, fire)
     decided: dict[int, bool] = {}
     for execution in records.values():
@@ -79,6 +79,6 @@ def test_every_fire_follows_the_calendar_of_its_time(changes, outage, policy, se
         if execution.reason == Reason.EXCLUDED:
             assert execution.state is State.SKIPPED
             assert execution.obstacle in (Obstacle(calendar="c"), Obstacle(blackout=True))
-        if execution.state.ran:
+        if execution.state.may_have_run:
             assert execution.env == ({"X": "1"} if execution.fire % (2 * SECOND) == 0 else {})
     assert decided == fires

@@ -9,8 +9,9 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.core.model.job import Job, JobStatus
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.values.units import SECOND
@@ -41,9 +42,9 @@ class Elsewhere(World):
             if newest is not None and newest.reason == Reason.NO_REPORT and newest.count == 1:
                 new = msgspec.structs.replace(new, missed=newest.group)
         else:
-            new = held.joined(new)
+            new = held.merge(new)
         self.store.reports[name, id] = new
-        self._watched(lambda board: board.inbox.reports.append((name, id, new)))
+        self._watched(lambda scheduler: scheduler.inbox.reports.append((name, id, new)))
         return new
 
     def runs(self, id: str, *, code: int = 0, took: int = SECOND, name: str = "job") -> None:
@@ -126,7 +127,7 @@ def test_a_run_that_only_reports_its_end_does_not_count_for_the_next_fire() -> N
     world.advance(15 * SECOND)
     (found,) = world.history.values()
     assert (found.fire, found.state) == (missed.fire, State.SUCCESS)
-    assert [record.executions[0].waits for record in world.store.runs.values()] == [False, True]
+    assert [record.executions[0].is_waiting for record in world.store.runs.values()] == [False, True]
 
 
 def test_a_clock_in_the_far_future_takes_no_fire() -> None:
@@ -143,7 +144,7 @@ def test_a_late_success_ends_the_outage(early: float) -> None:
     (missed,) = world.history.values()
     state = world.store.states["job"]
     assert state.outage is not None
-    assert (state.status, state.outage.problem, state.outage.ended) == (JobStatus.FAILED, Problem.MISSED, 0)
+    assert (state.status, state.outage.problem, state.outage.ended) == (JobStatus.FAILED, OutageKind.MISSED, 0)
     world.report("job", "a", started=missed.fire - int(early * SECOND), finished=missed.fire + SECOND, exit_code=0)
     world.advance(SECOND)
     state = world.store.states["job"]
@@ -269,13 +270,13 @@ def test_every_fire_has_one_outcome_and_every_run_one_record(seed: int, wrong: b
     run(world, 45)
     expected = owed(world.store.edits["job"], world.now)
     world.faults = False
-    if world.board is None:
+    if world.scheduler is None:
         world.take_lead()
     world.put(Job("job", 0, schedule="@manually", executor="external"))
     world.advance(400 * SECOND)
     found = Counter(e.fire for e in world.history.values() if e.trigger is Trigger.SCHEDULE)
     assert found == Counter(expected)
-    ran = Counter(e.reported for e in world.history.values() if e.state.ran)
+    ran = Counter(e.reported for e in world.history.values() if e.state.may_have_run)
     assert ran == Counter(ids)
     assert not [*world.store.runs, *world.store.reports]
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.job import Job, JobStatus
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import ImportedRuns
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.planner.counters import uncounted
-from dkronpy.core.planner.placement.targeting import automatic
-from dkronpy.core.planner.triggers import AT_ONCE, requests
+from dkronpy.core.planner.counters import reset_counters
+from dkronpy.core.planner.placement.targeting import build_automatic_env
+from dkronpy.core.planner.triggers import MAX_RUNS_PER_IMPORT, split_import_requests
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.world import World
@@ -34,17 +35,17 @@ def ended(number: int, *, start: int, code: int = 0) -> Execution:
 
 def import_runs(world: World, runs: list[Execution]) -> None:
     """Store one request after the other, as the API does."""
-    for request in requests(runs):
+    for request in split_import_requests(runs):
         _store(world, request)
         while world.store.imported:
-            if world.board is None:
+            if world.scheduler is None:
                 world.take_lead()
             world.advance(SECOND)
 
 
 def _store(world: World, request: ImportedRuns) -> None:
     world.store.imported["job"] = request
-    world._watched(lambda board: board.imported.update(job=request))
+    world._watched(lambda scheduler: scheduler.imported_runs.update(job=request))
 
 
 @pytest.mark.parametrize("seed", seeds(20, full=100))
@@ -66,7 +67,7 @@ def test_each_run_is_counted_once(seed: int) -> None:
         2400 * SECOND,
     )
     assert (state.status, state.last_error) == (JobStatus.FAILED, runs[-1].finished)
-    env = automatic(world.store.jobs["job"], runs[0], state, 1)
+    env = build_automatic_env(world.store.jobs["job"], runs[0], state, 1)
     assert (env["PREVIOUS_RUN_ID"], env["PREVIOUS_EXIT_CODE"]) == ("uuid-1199", "1")
     assert env["PREVIOUS_GOOD_RUN_ID"] == "uuid-1198"
 
@@ -75,17 +76,17 @@ def test_runs_wait_until_the_state_has_room_for_them() -> None:
     world = World(1, faults=False)
     world.take_lead()
     world.put(Job("job", 0, schedule="@manually"))
-    runs = [ended(number, start=world.now - 100_000 * SECOND) for number in range(5 * AT_ONCE)]
-    import_runs(world, runs[: 4 * AT_ONCE])
-    (last,) = requests(runs[4 * AT_ONCE :])
-    assert world.board is not None
+    runs = [ended(number, start=world.now - 100_000 * SECOND) for number in range(5 * MAX_RUNS_PER_IMPORT)]
+    import_runs(world, runs[: 4 * MAX_RUNS_PER_IMPORT])
+    (last,) = split_import_requests(runs[4 * MAX_RUNS_PER_IMPORT :])
+    assert world.scheduler is not None
     _store(world, last)
     world.advance(SECOND)
-    assert world.store.states["job"].success_count == 4 * AT_ONCE
-    assert world.board.wake_at(world.now) != world.now, "nothing can be done until the history holds the figures"
-    world.board.folded["job"] = (0, AT_ONCE)
+    assert world.store.states["job"].success_count == 4 * MAX_RUNS_PER_IMPORT
+    assert world.scheduler.wake_at(world.now) != world.now, "nothing can be done until the history holds the figures"
+    world.scheduler.digest_positions["job"] = (0, MAX_RUNS_PER_IMPORT)
     world.advance(SECOND)
-    assert world.store.states["job"].success_count == 5 * AT_ONCE
+    assert world.store.states["job"].success_count == 5 * MAX_RUNS_PER_IMPORT
 
 
 def test_a_newer_run_here_keeps_the_jobs_status() -> None:
@@ -108,8 +109,8 @@ def test_deleting_the_history_lets_runs_be_imported_again() -> None:
     runs = [ended(number, start=world.now - 1000 * SECOND) for number in range(3)]
     import_runs(world, runs)
     assert world.store.states["job"].success_count == 3
-    state = uncounted(world.store.states["job"], world.now)
-    assert world.board is not None
-    world.store.states["job"] = world.board.states["job"] = state
+    state = reset_counters(world.store.states["job"], world.now)
+    assert world.scheduler is not None
+    world.store.states["job"] = world.scheduler.states["job"] = state
     import_runs(world, runs)
     assert world.store.states["job"].success_count == 3

@@ -5,12 +5,12 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.core.model.job import Job, Retry, RetryTarget
-from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
+from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.parameter import Parameter
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.planner.plan import plan
-from dkronpy.core.planner.run import MAX_EXECUTIONS
+from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.model.notification import Alarm
 from tests.conftest import seeds
@@ -30,18 +30,18 @@ class Fleet(World):
         self.fail_rate = 1.0
         self.duration = 0
 
-    def _report(self, ended: Ended) -> None:
+    def _report(self, ended: ExecutionEnded) -> None:
         ended = msgspec.structs.replace(ended, error=ERROR, size=1234, sha256="a" * 64)
         self.nodes[ended.key[3]].ended[ended.key] = ended
         super()._report(ended)
 
 
 def every_hour(retries: int = 0) -> Job:
-    retry = Retry(initial=10 * SECOND)
+    retry = RetryPolicy(initial=10 * SECOND)
     return Job("nightly-backup", schedule="0 0 * * * *", executor="shell", retries=retries, retry=retry)
 
 
-@pytest.mark.parametrize(("nodes", "retries"), [(MAX_EXECUTIONS, 0), (150, 8)])
+@pytest.mark.parametrize(("nodes", "retries"), [(MAX_EXECUTIONS_PER_RUN, 0), (150, 8)])
 def test_the_history_has_every_result_even_if_the_leader_fails(nodes: int, retries: int) -> None:
     world = Fleet(nodes)
     world.put(every_hour(retries))
@@ -61,7 +61,7 @@ def test_the_history_has_every_result_even_if_the_leader_fails(nodes: int, retri
 def test_results_keep_their_details_if_the_history_is_away_while_the_leader_fails(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    world = Fleet(MAX_EXECUTIONS)
+    world = Fleet(MAX_EXECUTIONS_PER_RUN)
     world.put(every_hour())
     world.take_lead()
     with monkeypatch.context() as patch:
@@ -81,8 +81,8 @@ def test_a_run_says_when_it_has_no_room_for_retries() -> None:
     world.take_lead()
     world.advance(3700 * SECOND, TICK)
     final = [run for run in world.history.values() if run.attempt == 1 and "no attempt follows" in run.error]
-    assert len(world.history) == MAX_EXECUTIONS
-    assert len(final) == 800 - MAX_EXECUTIONS
+    assert len(world.history) == MAX_EXECUTIONS_PER_RUN
+    assert len(final) == 800 - MAX_EXECUTIONS_PER_RUN
 
 
 def test_fires_are_caught_up_on_many_nodes() -> None:
@@ -94,7 +94,7 @@ def test_fires_are_caught_up_on_many_nodes() -> None:
     world.now += 55 * SECOND
     world.take_lead()
     world.advance(SECOND)
-    assert len({run.group for run in world.history.values() if run.state.ran}) == 12
+    assert len({run.group for run in world.history.values() if run.state.may_have_run}) == 12
 
 
 def test_many_alarms_can_end_at_once() -> None:
@@ -108,7 +108,7 @@ def test_many_alarms_can_end_at_once() -> None:
     assert world.store.alarms == {}
 
 
-@pytest.mark.parametrize("nodes", [300, MAX_EXECUTIONS])
+@pytest.mark.parametrize("nodes", [300, MAX_EXECUTIONS_PER_RUN])
 def test_the_store_has_room_for_long_names_and_variables(nodes: int) -> None:
     world = Fleet(nodes)
     variables = tuple(Parameter(f"TEXT_{number}", default="x" * 10_000) for number in range(16))
@@ -140,17 +140,17 @@ def test_a_due_fire_does_not_wait_for_the_results_of_a_large_run() -> None:
     world.take_lead()
     world.now += 3600 * SECOND
     world.settle()
-    board = world.board
-    assert board is not None
-    results = [Ended(key, State.FAILED, 1, 2, 1) for node in world.nodes.values() for key in node.running]
+    scheduler = world.scheduler
+    assert scheduler is not None
+    results = [ExecutionEnded(key, State.FAILED, 1, 2, 1) for node in world.nodes.values() for key in node.running]
     assert len(results) == 300
     world.now += 2 * SECOND
     started: list[str] = []
     for result in results[:3]:  # one arrives during each commit
-        board.inbox.ended.append(result)
-        step = plan(board, world.now, 57)
+        scheduler.inbox.ended.append(result)
+        step = plan(scheduler, world.now, 57)
         assert step is not None
-        started += [dispatch.order.job for dispatch in step.orders]
+        started += [dispatch.dispatch.job for dispatch in step.dispatches]
     assert started == ["small"]
 
 
@@ -162,18 +162,18 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
     world.now += 3600 * SECOND
     world.crash()
     world.take_lead()
-    board = world.board
-    assert board is not None
-    board.inbox.inventories.clear()
+    scheduler = world.scheduler
+    assert scheduler is not None
+    scheduler.inbox.inventories.clear()
     first, *others = world.nodes.values()
-    board.spools = {first.name: f"spool-{first.name}"}
-    while plan(board, world.now, 57) is not None:
+    scheduler.spools = {first.name: f"spool-{first.name}"}
+    while plan(scheduler, world.now, 57) is not None:
         pass
-    assert len(board.runs.in_flight) == 1
+    assert len(scheduler.runs.in_flight) == 1
     for node in others:
         world._attach(node)
     steps = 0
-    while plan(board, world.now, 57) is not None:
+    while plan(scheduler, world.now, 57) is not None:
         steps += 1
     assert steps < 10
 
@@ -182,7 +182,7 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
 def test_each_failed_node_gets_its_retry_on_another(seed: int) -> None:
     world = World(seed, faults=False, nodes=4)
     world.fail_rate = 1.0
-    retry = Retry(initial=5 * SECOND, on=RetryTarget.ANY)
+    retry = RetryPolicy(initial=5 * SECOND, on=RetryTarget.ANY)
     world.put(Job("sync", schedule="@manually", executor="shell", retries=1, retry=retry))
     world.take_lead()
     world.trigger("sync")

@@ -46,7 +46,7 @@ def test_unwanted_fires_share_records(policy: CatchupPolicy) -> None:
     missed = [run for run in world.history.values() if run.state is State.MISSED]
     assert len(missed) < 1100
     assert sum(run.count for run in missed) > 2 * 86400 - 10
-    assert sum(run.trigger is Trigger.SCHEDULE and run.state.ran for run in world.history.values()) < 10
+    assert sum(run.trigger is Trigger.SCHEDULE and run.state.may_have_run for run in world.history.values()) < 10
 
 
 def test_a_job_that_is_created_while_nobody_leads_keeps_its_queued_runs() -> None:
@@ -58,7 +58,7 @@ def test_a_job_that_is_created_while_nobody_leads_keeps_its_queued_runs() -> Non
     world.now += 90 * SECOND
     world.take_lead()
     world.advance(60 * SECOND)
-    reasons = [execution.reason for execution in world.history.values() if not execution.state.ran]
+    reasons = [execution.reason for execution in world.history.values() if not execution.state.may_have_run]
     assert reasons == ["outside_window"] * 30
     state = world.store.states["often"]
     assert (state.missed_count, state.success_count + state.error_count) == (30, len(world.history) - 30)

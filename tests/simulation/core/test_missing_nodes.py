@@ -7,12 +7,13 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, JobStatus, Retry, RetryTarget
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.missing_nodes import MAX_AWAITING
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE
 from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -37,13 +38,13 @@ class Absences(World):
     def leave(self, name: str) -> None:
         """Stop the node's agent. Its executions continue."""
         self.away[name] = self.now
-        if self.board is not None:
-            self.board.spools.pop(name, None)
+        if self.scheduler is not None:
+            self.scheduler.spools.pop(name, None)
 
     def come(self, name: str) -> None:
         del self.away[name]
         self.forgotten.discard(name)
-        if self.board is not None:
+        if self.scheduler is not None:
             self._look()
             self._attach(self.nodes[name])
 
@@ -67,20 +68,22 @@ class Absences(World):
         self._look()
 
     def step(self) -> bool:
-        if self.board is not None:
+        if self.scheduler is not None:
             self._look()
         return super().step()
 
     def _look(self) -> None:
-        assert self.board is not None
-        self.board.members = self.members()
+        assert self.scheduler is not None
+        self.scheduler.members = self.members()
 
     def _attach(self, node: SimulatedNode) -> None:
         if node.name not in self.away:
             super()._attach(node)
 
     def _carry_out(self, step: Step) -> None:
-        step.orders = [order for order in step.orders if order.spool]  # the others wait for their node's session
+        step.dispatches = [
+            order for order in step.dispatches if order.spool
+        ]  # the others wait for their node's session
         super()._carry_out(step)
 
     def _report(self, ended: object) -> None:
@@ -105,7 +108,7 @@ def outcomes(world: World, since: int, until: int) -> list[Execution]:
 
 
 def waiting(world: World) -> list[Execution]:
-    return [record.executions[0] for record in world.store.runs.values() if record.executions[0].waits]
+    return [record.executions[0] for record in world.store.runs.values() if record.executions[0].is_waiting]
 
 
 @pytest.mark.parametrize("away", [3, 10, 45])
@@ -207,8 +210,8 @@ def test_a_missed_fire_names_the_node_it_waited_for() -> None:
 def test_a_window_of_a_day_queues_a_limited_number_of_fires() -> None:
     world = start(catchup=Catchup(86_400 * SECOND))
     world.leave("n1")
-    world.advance((MAX_AWAITING + 200) * SECOND, tick=SECOND)
-    assert len(waiting(world)) == MAX_AWAITING
+    world.advance((MAX_FIRES_AWAITING_NODE + 200) * SECOND, tick=SECOND)
+    assert len(waiting(world)) == MAX_FIRES_AWAITING_NODE
     assert sum(e.state is State.MISSED for e in world.history.values()) == 200
     world.come("n1")
     world.advance(10 * SECOND)
@@ -227,7 +230,7 @@ def test_runs_go_where_their_executor_is() -> None:
     world.duration, world.executors = SECOND // 4, {"n2": "docker", "n3": "docker"}
     world.fail_rate = 1
     world.take_lead()
-    retry = Retry(initial=SECOND // 10, on=RetryTarget.ANY)
+    retry = RetryPolicy(initial=SECOND // 10, on=RetryTarget.ANY)
     world.put(Job("job", 0, schedule=EACH_SECOND, executor="docker", tags={"dc": "eu:1"}, retries=1, retry=retry))
     world.advance(10 * SECOND)
     assert {(e.node, e.attempt) for e in world.history.values()} == {(n, a) for n in ("n2", "n3") for a in (1, 2)}
@@ -351,10 +354,10 @@ def test_runs_that_wait_for_more_than_a_node_survive_an_outage(paused: bool) -> 
 
 def die_before_sending(world: World) -> Execution:
     """Let the leader die between the commit of a step and its orders. Return the step's one execution."""
-    assert world.board is not None
+    assert world.scheduler is not None
     for _, tell in world.unseen:
-        tell(world.board)
-    step = plan(world.board, world.now, 100)
+        tell(world.scheduler)
+    step = plan(world.scheduler, world.now, 100)
     assert step is not None
     world._commit(step)
     world.crash()
@@ -364,7 +367,7 @@ def die_before_sending(world: World) -> Execution:
 
 @pytest.mark.parametrize(("outage", "state"), [(50, State.SUCCESS), (70, State.MISSED)])
 def test_an_order_that_never_arrived_expires_with_the_window(outage: int, state: State) -> None:
-    world = start(schedule="0 5 * * * *", retries=1, retry=Retry(on=RetryTarget.ANY))
+    world = start(schedule="0 5 * * * *", retries=1, retry=RetryPolicy(on=RetryTarget.ANY))
     world.now += 5 * MINUTE - world.now % (60 * MINUTE)
     ordered = die_before_sending(world)
     world.advance(outage * SECOND)
@@ -429,13 +432,13 @@ def test_thousands_of_waiting_runs_are_not_searched_again_and_again(monkeypatch:
     world.advance(300 * SECOND, SECOND)
     assert len(world.store.runs) > 290
     searched = 0
-    job_of = Board.job_of
+    job_of = SchedulerState.job_of
 
-    def counting(board: Board, execution: Execution) -> Job | None:
+    def counting(scheduler: SchedulerState, execution: Execution) -> Job | None:
         nonlocal searched
         searched += 1
-        return job_of(board, execution)
+        return job_of(scheduler, execution)
 
-    monkeypatch.setattr(Board, "job_of", counting)
+    monkeypatch.setattr(SchedulerState, "job_of", counting)
     world.advance(10 * SECOND, SECOND)
     assert searched < 100

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.core.model.job import Catchup, Concurrency, Job, Retry
+from dkronpy.core.model.job import Catchup, Concurrency, Job, RetryPolicy
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.values.units import SECOND
@@ -17,7 +17,7 @@ def restored() -> World:
     world.take_lead()
     world.put(Job("tick", 0, schedule="0 * * * * *", catchup=Catchup(60 * MINUTE)))
     for name in ("retry", "queue"):
-        world.put(Job(name, 0, retries=1, retry=Retry(initial=MINUTE), concurrency=Concurrency.QUEUE))
+        world.put(Job(name, 0, retries=1, retry=RetryPolicy(initial=MINUTE), concurrency=Concurrency.QUEUE))
     for name in ("order", "now", "later"):
         world.put(Job(name, 0, catchup=Catchup(60 * MINUTE)))
     for name in ("retry", "queue", "queue"):

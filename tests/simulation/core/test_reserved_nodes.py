@@ -6,11 +6,12 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.job import Job, JobStatus, Retry, RetryTarget
-from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Reason, State
-from dkronpy.core.planner.placement.node_limits import MEETING
+from dkronpy.core.planner.placement.node_limits import DISCOVERY_PERIOD_NS
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -18,14 +19,14 @@ from tests.simulation.core.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.core.test_scheduling import check, quiet, run
 from tests.support.mentions import Mentions
 
-A, B = Limits(users=("a",), agent_user="root"), Limits(users=("b",), agent_user="root")
+A, B = NodeLimits(users=("a",), agent_user="root"), NodeLimits(users=("b",), agent_user="root")
 PLACES = {"one": {"dc": "eu:1"}, "two": {"dc": "eu:2"}, "each": {"dc": "eu"}, "all": {}}
 
 
 class Reserved(Absences):
     """A world whose nodes have these limits, and must never get an order that they forbid."""
 
-    def __init__(self, *limits: Limits, seed: int = 1, faults: bool = False) -> None:
+    def __init__(self, *limits: NodeLimits, seed: int = 1, faults: bool = False) -> None:
         super().__init__(seed, nodes=len(limits), faults=faults)
         self.duration = SECOND // 4
         for node, own in zip(self.nodes.values(), limits, strict=True):
@@ -35,7 +36,7 @@ class Reserved(Absences):
         config = {"command": "true", "su": user}
         self.put(Job(name, 0, **{"schedule": "@manually", "executor": "shell", "executor_config": config} | how))
 
-    def reload(self, name: str, limits: Limits) -> None:
+    def reload(self, name: str, limits: NodeLimits) -> None:
         self.nodes[name].limits = limits
         self._attach(self.nodes[name])
 
@@ -49,12 +50,12 @@ class Reserved(Absences):
         return self.outcomes(job, group)
 
     def _carry_out(self, step: Step) -> None:
-        for order in (each.order for each in step.orders if each.spool):
+        for order in (each.dispatch for each in step.dispatches if each.spool):
             assert not self.nodes[order.node].limits.refusal(order.executor, order.config)
         super()._carry_out(step)
 
 
-def started(*limits: Limits) -> Reserved:
+def started(*limits: NodeLimits) -> Reserved:
     world = Reserved(*limits)
     world.take_lead()
     world.advance(SECOND)
@@ -77,7 +78,7 @@ def test_each_team_gets_its_own_node_whichever_server_leads(seed: int) -> None:
 
 
 def test_a_job_that_no_node_allows_is_missed_with_the_reason() -> None:
-    world = started(A, B, Limits(executors=()))
+    world = started(A, B, NodeLimits(executors=()))
     world.job("job", "c")
     assert world.ran("job") == {("", State.SKIPPED)}
     (record,) = world.history.values()
@@ -86,7 +87,7 @@ def test_a_job_that_no_node_allows_is_missed_with_the_reason() -> None:
     state = world.store.states["job"]
     assert (state.status, state.missed_count) == (JobStatus.FAILED, 1)
     assert state.outage is not None
-    assert state.outage.problem is Problem.MISSED
+    assert state.outage.problem is OutageKind.MISSED
 
 
 def test_a_run_waits_for_its_own_node_and_not_for_that_of_others() -> None:
@@ -118,7 +119,7 @@ def test_new_limits_count_at_once_and_start_a_run_that_waits() -> None:
 def test_a_retry_only_goes_to_a_node_that_allows_it() -> None:
     world = started(A, B)
     world.fail_rate = 1
-    world.job("job", "a", tags=PLACES["one"], retries=2, retry=Retry(on=RetryTarget.ANY))
+    world.job("job", "a", tags=PLACES["one"], retries=2, retry=RetryPolicy(on=RetryTarget.ANY))
     world.trigger("job")
     world.advance(300 * SECOND)
     assert [key[2:] for key in sorted(world.history)] == [(1, "n1"), (2, "n1"), (3, "n1")]
@@ -132,7 +133,7 @@ def test_a_run_leaves_out_a_new_node_that_tells_its_limits_too_late(after: int) 
     world.job("job", "a")
     world.trigger("job")
     world.advance(after)
-    assert [len(record.unpacked()) for record in world.store.runs.values()] == [2]
+    assert [len(record.unpack()) for record in world.store.runs.values()] == [2]
     world.come("n2")
     world.advance(3 * SECOND)
     assert world.outcomes("job") == {("n1", State.SUCCESS)}
@@ -162,7 +163,7 @@ def test_the_limits_of_a_node_end_when_gossip_has_forgotten_it() -> None:
     world.restart_servers()
     world.advance(SECOND)
     assert world.store.node_limits == {"n1": A, "n2": B}, "the new leader may not have met it yet"
-    world.advance(MEETING)
+    world.advance(DISCOVERY_PERIOD_NS)
     world.leave("n3")
     world.advance(SECOND)
     assert world.store.node_limits == {"n1": A}

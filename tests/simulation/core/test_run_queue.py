@@ -10,7 +10,7 @@ import pytest
 
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.planner.queued import NEWEST_ONLY
+from dkronpy.core.planner.queued import NEWEST_ONLY_POLICIES
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import check, quiet, run
@@ -25,14 +25,14 @@ def in_flight(world: World) -> list[Execution]:
     found: list[Execution] = []
     for record in world.store.runs.values():
         executions = record.executions
-        if not executions[0].waits and not all(execution.state.final for execution in executions):
+        if not executions[0].is_waiting and not all(execution.state.is_final for execution in executions):
             found.append(executions[0])
     return found
 
 
 def waiting(world: World) -> Counter[str]:
     """Return how many runs are queued, by job."""
-    return Counter(record.executions[0].job for record in world.store.runs.values() if record.executions[0].waits)
+    return Counter(record.executions[0].job for record in world.store.runs.values() if record.executions[0].is_waiting)
 
 
 class Watched(World):
@@ -52,7 +52,7 @@ class Watched(World):
             job = self.store.jobs.get(name)
             # Policies that keep only the newest end the one before in the step that follows.
             most = {Concurrency.FORBID: 1, Concurrency.QUEUE_ONE: 1}
-            if job is not None and job.concurrency not in NEWEST_ONLY:
+            if job is not None and job.concurrency not in NEWEST_ONLY_POLICIES:
                 assert count <= most.get(job.concurrency, job.queue_limit), f"{count} fires of {name} wait"
 
 
@@ -222,8 +222,8 @@ def test_queued_runs_survive_the_leader_and_can_be_cancelled() -> None:
     world.crash()
     world.take_lead()
     world.settle()
-    assert world.board is not None
-    world.board.kill(("job", groups[2], 0, ""), "me")
+    assert world.scheduler is not None
+    world.scheduler.request_kill(("job", groups[2], 0, ""), "me")
     world.advance(20 * SECOND)
     assert outcomes(world) == [("success", ""), ("success", ""), ("skipped", "cancelled")]
 

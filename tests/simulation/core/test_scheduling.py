@@ -7,9 +7,10 @@ from collections import Counter, defaultdict
 import msgspec
 import pytest
 
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState, JobStatus, Retry
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, RetryPolicy
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.world import World
@@ -22,7 +23,7 @@ def owed(edits: list[Edit], until: int) -> list[int]:
         if edit.job is None:
             continue
         end = edits[index + 1].since if index + 1 < len(edits) else until
-        schedule = compiled(edit.job)
+        schedule = compile_schedule(edit.job)
         fire = next_fire(edit.job, schedule, edit.since)
         while fire is not None and fire <= end:
             found.append(fire)
@@ -52,7 +53,7 @@ def check(world: World, name: str, edits: list[Edit], *, nodes: int = 1, late: b
     if not late:
         assert not set(found) - expected, "a fire that does not exist has an outcome"
     for fire, records in found.items():
-        ran = [e for e in records if e.state.ran]
+        ran = [e for e in records if e.state.may_have_run]
         assert (len(records) == 1 and not ran) or (len(ran) == len(records) == nodes), (fire, records)
     for e in aggregated:
         assert e.count == sum(1 for fire in expected if e.fire <= fire <= e.last)
@@ -61,7 +62,7 @@ def check(world: World, name: str, edits: list[Edit], *, nodes: int = 1, late: b
 def quiet(world: World) -> None:
     """End the faults, and let everything finish."""
     world.faults = False
-    if world.board is None:
+    if world.scheduler is None:
         world.take_lead()
     for job in list(world.store.jobs.values()):
         if job.dependency is None:
@@ -80,7 +81,7 @@ def run(world: World, seconds: float) -> None:
         part = min(left, SECOND)
         world.advance(part)
         left -= part
-        if world.board is None and world.rng.random() < 0.5:
+        if world.scheduler is None and world.rng.random() < 0.5:
             world.take_lead()
 
 
@@ -91,7 +92,7 @@ def test_every_fire_has_one_outcome_whatever_happens(seed: int) -> None:
     jobs = [
         Job("each-second", 0, schedule="* * * * * *", tags={"node": "n1"}, retries=1),
         Job("every-2s", 0, schedule="@every 2s", concurrency=Concurrency.FORBID, tags={"node": "n2"}),
-        Job("both", 0, schedule="*/3 * * * * *", retries=2, retry=Retry(initial=SECOND)),
+        Job("both", 0, schedule="*/3 * * * * *", retries=2, retry=RetryPolicy(initial=SECOND)),
         Job(
             "latest", 0, schedule="* * * * * *", catchup=Catchup(5 * SECOND, CatchupPolicy.LATEST), tags={"node": "n1"}
         ),
@@ -113,7 +114,7 @@ def test_every_fire_has_one_outcome_whatever_happens(seed: int) -> None:
         assert set(node.ended) == node.recorded, "a result was discarded before it was recorded"
         for key in node.starts:
             assert world.history[key].state in (State.SUCCESS, State.FAILED)
-    assert all(e.state.final for e in world.history.values())
+    assert all(e.state.is_final for e in world.history.values())
     assert not world.store.triggers
     # Each successful group of the parent started its child once.
     parents = [e for key, e in world.history.items() if key[0] == "every-2s" and e.state is State.SUCCESS]
@@ -258,7 +259,7 @@ def test_a_run_that_succeeds_on_a_retry_is_a_success() -> None:
     world.duration = SECOND // 10
     world.take_lead()
     world.put(
-        Job("flaky", 0, schedule="@manually", retries=2, retry=Retry(SECOND, 2, 10 * SECOND), tags={"node": "n1"})
+        Job("flaky", 0, schedule="@manually", retries=2, retry=RetryPolicy(SECOND, 2, 10 * SECOND), tags={"node": "n1"})
     )
     world.advance(SECOND)
     world.trigger("flaky")
@@ -289,8 +290,8 @@ def test_a_late_result_replaces_a_loss() -> None:
     world.trigger("long")
     world.settle()
     (key,) = world.nodes["n1"].starts
-    assert world.board is not None
-    world.board.inbox.lost.append((key, "the node is gone"))
+    assert world.scheduler is not None
+    world.scheduler.inbox.lost.append((key, "the node is gone"))
     world.settle()
     assert world.history[key].state is State.LOST
     world.advance(10 * SECOND)
@@ -307,8 +308,8 @@ def test_ephemeral_jobs_that_succeeded_no_longer_fire() -> None:
     assert len(world.nodes["n1"].starts) == 1
     world.crash()
     world.take_lead()
-    assert world.board is not None
-    assert world.board.spent() == ["once"]
+    assert world.scheduler is not None
+    assert world.scheduler.finished_ephemeral_jobs() == ["once"]
     world.advance(10 * SECOND)
     assert len(world.nodes["n1"].starts) == 1
 
@@ -343,11 +344,11 @@ def test_a_job_that_is_created_again_has_its_own_fire_within_the_grace(*, togeth
     world.delete("late")
     world.advance(5 * SECOND)
     created = world.put(job).created
-    if world.board is None:
+    if world.scheduler is None:
         world.take_lead()
     world.advance(100 * SECOND)
     (run,) = world.history.values()
-    assert run.state.ran
+    assert run.state.may_have_run
     assert run.fire < created <= run.group
     state = world.store.states["late"]
     assert (state.success_count + state.error_count, state.purge) == (1, 0)

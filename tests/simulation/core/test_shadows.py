@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Catchup, Concurrency, Job, JobState
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.job import Catchup, Concurrency, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
@@ -35,7 +36,7 @@ def test_each_fire_runs_or_is_a_shadows_by_the_definition_of_its_time(seed: int)
         if world.rng.random() < 0.5:
             world.crash()
         switch(world, "switched", shadow=bool(turn % 2))
-        while world.unseen and world.board is not None:  # a leader that sees an edit late still follows the old one
+        while world.unseen and world.scheduler is not None:  # a leader that sees an edit late still follows the old one
             world.step()
     run(world, 3)
     quiet(world)
@@ -45,8 +46,8 @@ def test_each_fire_runs_or_is_a_shadows_by_the_definition_of_its_time(seed: int)
     for record in records(world, "switched"):
         definition = next(edit.job for edit in reversed(edits) if edit.since < record.fire)
         assert definition is not None
-        assert (record.reason == Reason.SHADOW) == definition.shadow != record.state.ran, record
-    assert {record.state.ran for record in records(world, "switched")} == {True, False}
+        assert (record.reason == Reason.SHADOW) == definition.shadow != record.state.may_have_run, record
+    assert {record.state.may_have_run for record in records(world, "switched")} == {True, False}
     assert world.store.states["switched"].shadow_until == edits[5].since
 
     check(world, "always", world.store.edits["always"])
@@ -92,7 +93,7 @@ def test_fires_that_are_missed_after_it_stopped_being_a_shadow_are_reported() ->
     switch(world, "sync", shadow=False)
     world.advance(7 * MINUTE, MINUTE)
     world.run(2 * MINUTE)
-    assert world.said() == [[("sync", Problem.MISSED, False)]]
+    assert world.said() == [[("sync", OutageKind.MISSED, False)]]
 
 
 def test_the_outage_ends_and_earlier_runs_go_on_without_a_message() -> None:
@@ -102,7 +103,7 @@ def test_the_outage_ends_and_earlier_runs_go_on_without_a_message() -> None:
     world.trigger("sync")
     world.run(2 * MINUTE)
     told, before = world.said(), world.store.states["sync"]
-    assert told == [[("sync", Problem.FAILED, False)]]
+    assert told == [[("sync", OutageKind.FAILED, False)]]
 
     world.duration = MINUTE
     groups = {world.trigger("sync")}
@@ -113,7 +114,7 @@ def test_the_outage_ends_and_earlier_runs_go_on_without_a_message() -> None:
     world.run(SECOND)
     state = world.store.states["sync"]
     assert state.outage is None
-    assert state.figures.age > before.figures.age, "the history learns that it is a shadow"
+    assert state.figures.version > before.figures.version, "the history learns that it is a shadow"
     world.crash()
     world.run(6 * MINUTE)
     ran = [(record.state, record.reason) for record in records(world, "sync") if record.group in groups]
@@ -151,15 +152,15 @@ def test_a_backfill_ends_when_its_job_becomes_a_shadow() -> None:
     world.run(10 * SECOND)
     switch(world, "sync", shadow=False)
     world.run(10 * SECOND)
-    assert [record.state.ran for record in done(world, "sync")] == [True]
+    assert [record.state.may_have_run for record in done(world, "sync")] == [True]
 
 
 def test_a_node_that_a_new_leader_has_not_reached_yet_is_not_missing() -> None:
     world = Watched()
     world.take_lead()
     world.put(Job("a", schedule="@every 1m", shadow=True))
-    assert world.board is not None
+    assert world.scheduler is not None
     world.settle()
-    world.board.spools.clear()
+    world.scheduler.spools.clear()
     world.run(MINUTE + SECOND)
     assert [record.obstacle for record in records(world, "a")] == [Obstacle(nodes=("n1",))]

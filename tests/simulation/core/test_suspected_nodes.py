@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.job import Retry, RetryTarget
+from dkronpy.core.model.job import RetryPolicy, RetryTarget
 from dkronpy.core.model.runs.execution import State
 from tests.simulation.core.test_declined_orders import Declining, triggered, with_job
 
 
 def suspecting(suspected: set[str], **how: Any) -> Declining:
     world = with_job(nodes=3, **how)
-    assert world.board is not None
-    world.board.suspected = suspected
+    assert world.scheduler is not None
+    world.scheduler.suspected = suspected
     return world
 
 
@@ -47,6 +47,6 @@ def test_a_declined_order_avoids_a_suspected_node() -> None:
 
 
 def test_a_retry_avoids_a_suspected_node() -> None:
-    world = suspecting({"n1"}, retries=1, retry=Retry(on=RetryTarget.ANY))
+    world = suspecting({"n1"}, retries=1, retry=RetryPolicy(on=RetryTarget.ANY))
     world.fail_rate = 1
     assert {frozenset(one.node for one in triggered(world)) for _ in range(12)} == {frozenset({"n2", "n3"})}

@@ -12,7 +12,7 @@ import pytest
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
 from dkronpy.core.model.parameter import Parameter
-from dkronpy.core.model.runs.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger, TriggerOrigin
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -115,7 +115,7 @@ def test_triggers_survive_a_leader_dying_at_any_step() -> None:
                 assert execution.trigger is Trigger.MANUAL
             starts = Counter(key[:2] for key in world.nodes["n1"].starts)
             assert max(starts.values()) == 1
-            assert len(starts) == len([e for e in world.history.values() if e.state.ran])
+            assert len(starts) == len([e for e in world.history.values() if e.state.may_have_run])
             assert not world.store.triggers
             assert not world.store.kills
 
@@ -162,7 +162,7 @@ def test_no_trigger_is_lost_or_runs_twice(seed: int) -> None:
     for request, at in asked.items():
         (execution,) = found[request]
         assert execution.fire == at
-        if execution.state.ran:
+        if execution.state.may_have_run:
             assert execution.started is None or execution.started >= at - SECOND // 2
         else:
             assert request in cancelled
@@ -182,12 +182,12 @@ def test_a_trigger_for_later_waits_and_describes_itself() -> None:
     world.crash()
     world.take_lead()
     world.settle()
-    assert world.board is not None
-    assert world.board.wake_at(world.now) == at
+    assert world.scheduler is not None
+    assert world.scheduler.wake_at(world.now) == at
     world.advance(1810 * SECOND, tick=SECOND)
     (execution,) = world.history.values()
     assert (execution.group, execution.fire, execution.started) == (group, at, at)
-    assert execution.origin == Origin("ann", asked, "deploy", "of 1.2", '{"a":1}')
+    assert execution.origin == TriggerOrigin("ann", asked, "deploy", "of 1.2", '{"a":1}')
     assert execution.trigger_type == "deploy"
     assert execution.env == {"V": "1.2"}
 
@@ -202,8 +202,8 @@ def test_a_cancelled_trigger_for_later_ends_with_its_job(known: int) -> None:
     world.delete("job")
     world.advance(120 * SECOND, tick=SECOND)
     assert not world.history
-    assert world.board is not None
-    assert not world.board.runs
+    assert world.scheduler is not None
+    assert not world.scheduler.runs
     assert "job" not in world.store.states, "the deleted job still has state"
 
 
@@ -307,8 +307,8 @@ def test_a_trigger_waits_for_a_job_that_the_leader_does_not_know_yet() -> None:
     kept, cancelled = world.trigger("job"), world.trigger("job", world.now + 60 * SECOND)
     world.cancel("job", cancelled)
     world.settle()
-    assert world.board is not None
-    assert world.board.wake_at(world.leader_now) == world.now, "the leader should sleep until the job's time"
+    assert world.scheduler is not None
+    assert world.scheduler.wake_at(world.leader_now) == world.now, "the leader should sleep until the job's time"
     assert not world.history
     world.advance(10 * SECOND)
     states = {execution.group: execution.state for execution in world.history.values()}

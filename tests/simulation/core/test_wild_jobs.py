@@ -6,7 +6,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.calendar import Blackout, Calendar
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Hash, Job, Retry, RetryTarget, ScheduleEntry
+from dkronpy.core.model.job import (
+    Catchup,
+    CatchupPolicy,
+    Concurrency,
+    HashMethod,
+    Job,
+    RetryPolicy,
+    RetryTarget,
+    ScheduleEntry,
+)
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
@@ -72,7 +81,7 @@ JOBS = st.builds(
         ),
         max_size=2,
     ).map(tuple),
-    hash=st.sampled_from(Hash),
+    hash=st.sampled_from(HashMethod),
     hash_id=st.sampled_from(["", "another", "\ud800"]),
     disabled=st.booleans(),
     tags=st.sampled_from(
@@ -80,7 +89,7 @@ JOBS = st.builds(
     ),
     retries=st.integers(0, 5),
     retry=st.builds(
-        Retry,
+        RetryPolicy,
         initial=st.integers(0, 2**62),
         factor=st.floats(0, 1e300),
         maximum=st.integers(0, 2**62),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.values.units import MINUTE
 from tests.simulation.features.test_on_call import OnCall
 
@@ -27,7 +27,7 @@ def test_an_alarm_and_its_end_pass(world: OnCall, name: str) -> None:
     world.run(2 * MINUTE)
     world.end_alarm(name)
     world.run(2 * MINUTE)
-    assert world.said()[1:] == [[(name, Problem.FAULT, False)], [(name, Problem.FAULT, True)]]
+    assert world.said()[1:] == [[(name, OutageKind.FAULT, False)], [(name, OutageKind.FAULT, True)]]
 
 
 def test_a_node_that_is_down_is_told_although_the_message_about_its_jobs_waits(world: OnCall) -> None:
@@ -35,7 +35,7 @@ def test_a_node_that_is_down_is_told_although_the_message_about_its_jobs_waits(w
     world.run(2 * MINUTE)
     world.reboot("n2", 20 * MINUTE)
     world.run(2 * MINUTE)
-    assert world.said()[1:] == [[("node/n2", Problem.FAULT, False)], [("node/n2", Problem.FAULT, True)]]
+    assert world.said()[1:] == [[("node/n2", OutageKind.FAULT, False)], [("node/n2", OutageKind.FAULT, True)]]
 
 
 def test_an_alarm_waits_no_longer_than_the_channel_is_quiet(world: OnCall) -> None:

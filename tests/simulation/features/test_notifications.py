@@ -9,10 +9,11 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.job import Concurrency, Job, JobStatus
-from dkronpy.core.model.outage import Event, Notify, Problem
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.job_state import JobStatus
+from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
-from dkronpy.features.alerts.model.channel import Rule
+from dkronpy.features.alerts.model.channel import RoutingRule
 from tests.conftest import seeds
 from tests.simulation.watched import Watched
 
@@ -23,10 +24,10 @@ def test_a_job_that_fails_for_ten_minutes_gives_one_message_and_one_when_it_work
     world.duration = 0
     world.fail_rate = 1.0
     world.run(10 * MINUTE)
-    assert world.said() == [[("backup", Problem.FAILED, False)]]
+    assert world.said() == [[("backup", OutageKind.FAILED, False)]]
     world.fail_rate = 0.0
     world.run(10 * MINUTE)
-    assert world.said() == [[("backup", Problem.FAILED, False)], [("backup", Problem.FAILED, True)]]
+    assert world.said() == [[("backup", OutageKind.FAILED, False)], [("backup", OutageKind.FAILED, True)]]
     assert world.received[1][1].subjects[0].outage.count == 59
 
 
@@ -72,21 +73,21 @@ def test_jobs_that_fail_with_their_node_are_two_messages_and_two_when_it_is_back
     assert sum(one.more + len(one.subjects) for one in messages) == 600
 
 
-@pytest.mark.parametrize("problem", [Problem.FAILED, Problem.LONG])
-def test_a_job_that_does_not_work_after_its_node_is_back_is_reported(problem: Problem) -> None:
+@pytest.mark.parametrize("problem", [OutageKind.FAILED, OutageKind.LONG])
+def test_a_job_that_does_not_work_after_its_node_is_back_is_reported(problem: OutageKind) -> None:
     world = Watched(nodes=2)
     world.put(Job("job", schedule="@every 1h", tags={"node": "n2"}, expected=5 * MINUTE))
     world.fail_rate, world.duration = 0.0, 100 * HOUR
     world.run(HOUR + 2 * SECOND)
     gone = world.cut_off("n2")
     (key,) = gone.running
-    world.board.inbox.lost.append((key, "n2 is gone"))
+    world.scheduler.inbox.lost.append((key, "n2 is gone"))
     world.run(10 * MINUTE)
-    assert world.said() == [[("job", Problem.FAILED, False)]]
+    assert world.said() == [[("job", OutageKind.FAILED, False)]]
     assert world.received[0][1].subjects[0].outage.node == "n2"
     gone.running.clear()
     world.reconnect(gone)
-    if problem is Problem.FAILED:
+    if problem is OutageKind.FAILED:
         world.fail_rate, world.duration = 1.0, 0
     world.run(2 * HOUR)
     assert world.said()[1:] == [[("job", problem, False)]]
@@ -101,12 +102,12 @@ def test_a_job_whose_runs_take_too_long_until_their_node_dies_is_not_news_again_
     world.run(HOUR + (2 if lost_first else 20) * MINUTE, tick=5 * SECOND)
     for _ in range(4):
         gone = world.cut_off("n2")
-        world.board.inbox.lost += [(key, "n2 is gone") for key in gone.running]
+        world.scheduler.inbox.lost += [(key, "n2 is gone") for key in gone.running]
         world.run(10 * MINUTE, tick=5 * SECOND)
         gone.running.clear()
         world.reconnect(gone)
         world.run(110 * MINUTE, tick=5 * SECOND)
-    lost, long = [("job", Problem.FAILED, False)], [("job", Problem.LONG, False)]
+    lost, long = [("job", OutageKind.FAILED, False)], [("job", OutageKind.LONG, False)]
     assert world.said() == ([lost, long] if lost_first else [long])
 
 
@@ -117,13 +118,13 @@ def test_a_run_that_fails_on_many_nodes_is_reported_although_another_node_is_kno
     world.fail_rate, world.duration = 1.0, 100 * HOUR
     world.run(HOUR + 2 * SECOND)
     gone = world.cut_off("n1")
-    world.board.inbox.lost += [(key, "n1 is gone") for key in gone.running]
+    world.scheduler.inbox.lost += [(key, "n1 is gone") for key in gone.running]
     world.run(5 * MINUTE)
-    assert world.said() == [[("small", Problem.FAILED, False)]]
+    assert world.said() == [[("small", OutageKind.FAILED, False)]]
     for node in world.nodes.values():
         node.running = dict.fromkeys(node.running, world.now)
     world.run(5 * MINUTE)
-    assert world.said()[1:] == [[("everywhere", Problem.FAILED, False)]]
+    assert world.said()[1:] == [[("everywhere", OutageKind.FAILED, False)]]
 
 
 def test_people_hear_of_a_job_although_they_know_that_its_node_is_gone() -> None:
@@ -138,9 +139,9 @@ def test_people_hear_of_a_job_although_they_know_that_its_node_is_gone() -> None
     world.crash()
     world.run(2 * HOUR, tick=5 * SECOND)
     assert world.said() == [
-        [("node/n2", Problem.FAULT, False)],
-        [("first", Problem.MISSED, False)],
-        [("second", Problem.MISSED, False)],
+        [("node/n2", OutageKind.FAULT, False)],
+        [("first", OutageKind.MISSED, False)],
+        [("second", OutageKind.MISSED, False)],
     ]
 
 
@@ -156,7 +157,7 @@ def test_people_hear_each_time_that_a_node_is_gone_for_long_and_that_it_is_back(
         world.run(MINUTE, tick=5 * SECOND)
         world.end_alarm("node/n2")
         world.run(5 * MINUTE, tick=5 * SECOND)
-    assert world.said() == [[("node/n2", Problem.FAULT, False)], [("node/n2", Problem.FAULT, True)]] * 3
+    assert world.said() == [[("node/n2", OutageKind.FAULT, False)], [("node/n2", OutageKind.FAULT, True)]] * 3
 
 
 def test_a_node_that_is_back_is_not_called_gone() -> None:
@@ -172,7 +173,7 @@ def test_a_node_that_is_back_is_not_called_gone() -> None:
     world.run(64 * SECOND)
     world.end_alarm("node/n2")
     world.run(HOUR, tick=20 * SECOND)
-    assert world.said() == [[("often", Problem.MISSED, False)], [("often", Problem.MISSED, True)]]
+    assert world.said() == [[("often", OutageKind.MISSED, False)], [("often", OutageKind.MISSED, True)]]
 
 
 @pytest.mark.parametrize("first", ["job", "alarm"])
@@ -184,10 +185,10 @@ def test_both_the_alarm_and_the_job_that_people_heard_of_are_resolved(first: str
     gone = world.cut_off("n2")
     world.raise_alarm("node/n2", "The node n2 is gone.", "n2")
     world.run(HOUR, tick=5 * SECOND)
-    told = [[("node/n2", Problem.FAULT, False)], [("job", Problem.MISSED, False)]]
+    told = [[("node/n2", OutageKind.FAULT, False)], [("job", OutageKind.MISSED, False)]]
     assert world.said() == told
     world.reconnect(gone)
-    ends = [[("node/n2", Problem.FAULT, True)], [("job", Problem.MISSED, True)]]
+    ends = [[("node/n2", OutageKind.FAULT, True)], [("job", OutageKind.MISSED, True)]]
     if first == "job":
         world.trigger("job")
         world.run(62 * SECOND)
@@ -209,21 +210,21 @@ def test_people_hear_that_a_job_works_again_after_its_node_is_back_although_anot
     world.trigger("other")
     world.run(10 * MINUTE, tick=5 * SECOND)
     gone = world.cut_off("n2")
-    while "pinned" not in world.alerts.agenda.pending:
+    while "pinned" not in world.alerts.pending.jobs:
         world.run(5 * SECOND, tick=5 * SECOND)
-    world.board.inbox.lost += [(key, "n2 is gone") for key in gone.running]
+    world.scheduler.inbox.lost += [(key, "n2 is gone") for key in gone.running]
     gone.running.clear()
     world.run(20 * MINUTE, tick=5 * SECOND)
-    assert world.said() == [[("pinned", Problem.MISSED, False), ("other", Problem.FAILED, True)]]
+    assert world.said() == [[("pinned", OutageKind.MISSED, False), ("other", OutageKind.FAILED, True)]]
     world.reconnect(gone)
     world.run(20 * MINUTE, tick=5 * SECOND)
-    assert world.said()[1:] == [[("pinned", Problem.MISSED, True)]]
+    assert world.said()[1:] == [[("pinned", OutageKind.MISSED, True)]]
 
 
 def test_each_owner_hears_that_a_node_is_away() -> None:
     world = Watched(nodes=2)
     for name, minutes in (("a", 30), ("b", 40)):
-        owned = {"notify": Notify(to=("owner",)), "owner_email": f"{name}@example.com"}
+        owned = {"notify": NotifySettings(to=("owner",)), "owner_email": f"{name}@example.com"}
         world.put(Job(name, schedule=f"@every {minutes}m", tags={"node": "n2"}, **owned))
     world.fail_rate, world.duration = 0.0, 0
     world.run(45 * MINUTE, tick=5 * SECOND)
@@ -234,7 +235,7 @@ def test_each_owner_hears_that_a_node_is_away() -> None:
 
 def test_a_missed_run_is_told_although_its_node_is_back_before_the_message() -> None:
     world = Watched(nodes=2)
-    world.put(Job("job", schedule="@every 1h", tags={"node": "n2"}, notify=Notify(on=(Event.FAILURE,))))
+    world.put(Job("job", schedule="@every 1h", tags={"node": "n2"}, notify=NotifySettings(on=(NotifyEvent.FAILURE,))))
     world.fail_rate, world.duration = 0.0, 0
     world.run(HOUR + 30 * MINUTE, tick=5 * SECOND)
     gone = world.cut_off("n2")
@@ -242,10 +243,10 @@ def test_a_missed_run_is_told_although_its_node_is_back_before_the_message() -> 
     assert world.said() == []
     world.reconnect(gone)
     world.run(HOUR, tick=5 * SECOND)
-    assert world.said() == [[("job", Problem.MISSED, False)]]
+    assert world.said() == [[("job", OutageKind.MISSED, False)]]
     world.cut_off("n2")
     world.run(2 * HOUR, tick=5 * SECOND)
-    assert world.said() == [[("job", Problem.MISSED, False)]] * 2
+    assert world.said() == [[("job", OutageKind.MISSED, False)]] * 2
 
 
 def test_a_job_without_a_node_is_reported_within_its_grace() -> None:
@@ -253,9 +254,9 @@ def test_a_job_without_a_node_is_reported_within_its_grace() -> None:
     world.put(Job("lonely", schedule="@every 1m", tags={"role": "none"}))
     world.put(Job("patient", schedule="@every 10m", tags={"role": "none"}, wait_for_target=HOUR))
     world.run(2 * MINUTE + 5 * SECOND)
-    assert world.said() == [[("lonely", Problem.MISSED, False)]]
+    assert world.said() == [[("lonely", OutageKind.MISSED, False)]]
     world.run(10 * MINUTE)
-    assert world.said()[1:] == [[("patient", Problem.LATE, False)]]
+    assert world.said()[1:] == [[("patient", OutageKind.LATE, False)]]
 
 
 def test_a_run_that_takes_far_longer_than_earlier_ones_is_reported_while_it_runs() -> None:
@@ -269,8 +270,8 @@ def test_a_run_that_takes_far_longer_than_earlier_ones_is_reported_while_it_runs
     assert world.said() == []
     world.run(HOUR)
     assert sorted(subject for message in world.said() for subject in message) == [
-        ("hangs", Problem.LONG, False),
-        ("slow", Problem.LONG, False),
+        ("hangs", OutageKind.LONG, False),
+        ("slow", OutageKind.LONG, False),
     ]
     detail = {s.name: s.outage.detail for _, n in world.received for s in n.subjects}
     assert re.search(r"running .*31s.*expected .*30s", detail["slow"])
@@ -283,7 +284,7 @@ def test_the_first_run_of_a_job_is_reported_if_it_has_not_ended_after_a_day() ->
     world.run(39 * HOUR, tick=MINUTE)
     assert world.said() == []
     world.run(2 * HOUR, tick=MINUTE)
-    assert world.said() == [[("new", Problem.LONG, False)]]
+    assert world.said() == [[("new", OutageKind.LONG, False)]]
     assert "no earlier run has succeeded" in world.received[0][1].subjects[0].outage.detail
 
 
@@ -302,7 +303,7 @@ def test_the_first_run_of_a_job_that_follows_another_is_reported_when_the_next_o
     world.put(Job("child", parent_job="parent", concurrency=Concurrency.ALLOW))
     world.fail_rate, world.duration = 0.0, 100_000 * HOUR
     running = world.nodes["n1"].running
-    for expected in ([], [[("child", Problem.LONG, False)]]):
+    for expected in ([], [[("child", OutageKind.LONG, False)]]):
         world.trigger("parent")
         world.run(5 * SECOND)
         running |= {key: world.now for key in running if key[0] == "parent"}
@@ -318,7 +319,7 @@ def test_during_a_pause_only_runs_that_take_too_long_are_reported() -> None:
     world.run(MINUTE + 5 * SECOND)
     world.pause(on=True)
     world.run(10 * MINUTE)
-    assert world.said() == [[("slow", Problem.LONG, False)]]
+    assert world.said() == [[("slow", OutageKind.LONG, False)]]
 
 
 def test_fires_that_are_skipped_again_and_again_are_reported() -> None:
@@ -328,7 +329,7 @@ def test_fires_that_are_skipped_again_and_again_are_reported() -> None:
     world.run(3 * MINUTE + 30 * SECOND)
     assert world.said() == []
     world.run(5 * MINUTE)
-    assert world.said() == [[("busy", Problem.MISSED, False)]]
+    assert world.said() == [[("busy", OutageKind.MISSED, False)]]
     detail = world.received[0][1].subjects[0].outage.detail
     assert re.match(r"3 fires .*skipped.* 3m on n1", detail)
 
@@ -340,7 +341,7 @@ def test_a_run_that_was_killed_on_request_is_no_news() -> None:
     world.trigger("job")
     world.run(10 * SECOND)
     (key,) = world.nodes["n1"].running
-    world.board.inbox.kills.append((key, "me"))
+    world.scheduler.inbox.kills.append((key, "me"))
     world.run(5 * MINUTE)
     assert world.said() == []
     assert world.store.states["job"].outage is None
@@ -359,7 +360,7 @@ def test_a_long_run_that_fails_after_a_newer_one_succeeded_is_reported() -> None
     world.nodes["n1"].running[key] = world.now
     world.fail_rate = 1.0
     world.run(5 * MINUTE)
-    assert world.said() == [[("job", Problem.FAILED, True)]]
+    assert world.said() == [[("job", OutageKind.FAILED, True)]]
     assert world.store.states["job"].status is JobStatus.SUCCESS
 
 
@@ -370,13 +371,13 @@ def test_a_failure_that_is_over_before_its_message_is_one_message() -> None:
     world.run(30 * SECOND)
     world.fail_rate = 0.0
     world.run(HOUR)
-    assert world.said() == [[("flaky", Problem.FAILED, True)]]
+    assert world.said() == [[("flaky", OutageKind.FAILED, True)]]
 
 
 def test_a_reminder_comes_once_a_day_while_the_job_fails() -> None:
     world = Watched()
     world.put(Job("often", schedule="@every 1h"))
-    world.put(Job("never", schedule="@every 1h", notify=Notify(every=0)))
+    world.put(Job("never", schedule="@every 1h", notify=NotifySettings(every=0)))
     world.duration, world.fail_rate = 0, 1.0
     world.run(50 * HOUR, tick=MINUTE)
     assert [(n.reminder, [s.name for s in n.subjects]) for _, n in world.received] == [
@@ -468,13 +469,15 @@ def test_a_deleted_channel_gets_nothing_more() -> None:
 
 def test_jobs_pick_their_channels_by_name_by_rule_or_by_default() -> None:
     world = Watched()
-    world.channel("web", rules=(Rule(jobs=("web-*",), metadata={"team": "web"}),))
+    world.channel("web", rules=(RoutingRule(jobs=("web-*",), metadata={"team": "web"}),))
     world.channel("data")
     world.put(Job("web-a", schedule="@every 10s", metadata={"team": "web"}))
     world.put(Job("web-b", schedule="@every 10s", metadata={"team": "other"}))
-    world.put(Job("named", schedule="@every 10s", notify=Notify(to=("data", "owner")), owner_email="me@example.com"))
-    world.put(Job("silent", schedule="@every 10s", notify=Notify(to=())))
-    world.put(Job("happy", schedule="@every 10s", notify=Notify(on=(Event.RECOVERY,))))
+    world.put(
+        Job("named", schedule="@every 10s", notify=NotifySettings(to=("data", "owner")), owner_email="me@example.com")
+    )
+    world.put(Job("silent", schedule="@every 10s", notify=NotifySettings(to=())))
+    world.put(Job("happy", schedule="@every 10s", notify=NotifySettings(on=(NotifyEvent.RECOVERY,))))
     world.duration, world.fail_rate = 0, 1.0
     world.run(5 * MINUTE)
     told = {(n.channel, n.address): sorted(s.name for s in n.subjects) for _, n in world.received}
@@ -499,7 +502,7 @@ def test_messages_wait_while_a_channel_is_quiet_and_then_arrive_together() -> No
     world.run(30 * MINUTE)
     assert world.received == []
     world.run(15 * MINUTE)
-    assert world.said() == [[("a", Problem.FAILED, True), ("b", Problem.FAILED, True)]]
+    assert world.said() == [[("a", OutageKind.FAILED, True), ("b", OutageKind.FAILED, True)]]
 
 
 def test_a_job_with_the_name_of_an_alarm_stays_in_a_message_that_waits() -> None:
@@ -511,7 +514,7 @@ def test_a_job_with_the_name_of_an_alarm_stays_in_a_message_that_waits() -> None
     world.run(10 * MINUTE)
     world.raise_alarm("history", "The run history can't be written.")
     world.run(HOUR)
-    assert world.said() == [[("history", Problem.FAILED, False), ("history", Problem.FAULT, False)]]
+    assert world.said() == [[("history", OutageKind.FAILED, False), ("history", OutageKind.FAULT, False)]]
 
 
 def test_a_message_that_waited_for_days_is_tried_as_long_as_any_other() -> None:
@@ -519,19 +522,19 @@ def test_a_message_that_waited_for_days_is_tried_as_long_as_any_other() -> None:
     start = world.now
     world.channel("ops", default=True, quiet=(Blackout(start=start, end=start + 96 * HOUR),))
     world.duration, world.fail_rate = 0, 1.0
-    world.put(Job("a", schedule="@manually", notify=Notify(every=0)))
+    world.put(Job("a", schedule="@manually", notify=NotifySettings(every=0)))
     world.trigger("a")
     world.broken.add("ops")
     world.run(97 * HOUR, tick=MINUTE)
     world.broken.clear()
     world.run(HOUR, tick=MINUTE)
-    assert world.said() == [[("a", Problem.FAILED, False)]]
+    assert world.said() == [[("a", OutageKind.FAILED, False)]]
 
 
 def test_a_message_is_given_up_after_three_days() -> None:
     world = Watched()
     world.duration, world.fail_rate = 0, 1.0
-    world.put(Job("a", schedule="@manually", notify=Notify(every=0)))
+    world.put(Job("a", schedule="@manually", notify=NotifySettings(every=0)))
     world.trigger("a")
     world.broken.add("ops")
     world.run(71 * HOUR, tick=10 * SECOND)
@@ -583,11 +586,11 @@ def test_alarms_are_reported_with_the_jobs_that_fail_at_the_same_time() -> None:
     world.take_lead()
     world.raise_alarm("disk", "the disk of n1 is nearly full")
     world.run(5 * MINUTE)
-    assert world.said() == [[("a", Problem.FAILED, False), ("disk", Problem.FAULT, False)]]
+    assert world.said() == [[("a", OutageKind.FAILED, False), ("disk", OutageKind.FAULT, False)]]
     world.crash()
     world.run(5 * MINUTE)
     assert len(world.received) == 1
     world.end_alarm("disk")
     world.run(5 * MINUTE)
-    assert world.said()[1:] == [[("disk", Problem.FAULT, True)]]
+    assert world.said()[1:] == [[("disk", OutageKind.FAULT, True)]]
     assert world.store.alarms == {}

@@ -8,19 +8,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.core.model.alert_state import Told
+from dkronpy.core.model.alert_state import StagedNotificationLog
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
-from dkronpy.core.model.nodes.order import Ended
-from dkronpy.core.model.outage import Escalation, Notify, Occasion, Urgency
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.outage import Escalation, NotificationReason, NotifySettings, Urgency
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from tests.conftest import seeds
 from tests.simulation.watched import Watched
 
 PAGER = "pagerduty://"
-URGENT = Notify(level=Urgency.URGENT)
+URGENT = NotifySettings(level=Urgency.URGENT)
 DATABASE = "db9 can't be reached"
 
 
@@ -48,7 +48,7 @@ class OnCall(Watched):
         self.trigger(name)
         self.run(2 * MINUTE)
 
-    def _report(self, ended: Ended) -> None:
+    def _report(self, ended: ExecutionEnded) -> None:
         name = ended.key[0]
         if name in self.failing:
             ended = msgspec.structs.replace(ended, state=State.FAILED, exit_code=1, cause=self.failing[name])
@@ -82,10 +82,10 @@ class OnCall(Watched):
         self.end_alarm(f"node/{node}")
 
 
-def words(subject: Subject) -> str:
+def words(subject: NotificationSubject) -> str:
     if subject.trend is not None:
         return f"{subject.name} slows"
-    if subject.occasion is not Occasion.NEWS:
+    if subject.occasion is not NotificationReason.NEWS:
         return f"{subject.name} {subject.occasion}"
     if subject.flapping is not None:
         return f"{subject.name} {'is well' if subject.ended else 'flaps'}"
@@ -113,7 +113,7 @@ def hourly(**fields: Any) -> OnCall:
 
 
 def test_nobody_hears_of_fewer_failures_in_a_row_than_the_job_asks_for() -> None:
-    world = hourly(notify=Notify(after="3"))
+    world = hourly(notify=NotifySettings(after="3"))
     play(world, "sync", "x.xx.xx.x.xx")
     assert world.news() == []
     play(world, "sync", "x.")
@@ -122,7 +122,7 @@ def test_nobody_hears_of_fewer_failures_in_a_row_than_the_job_asks_for() -> None
 
 def test_failures_of_a_frequent_job_with_successes_between_them_are_not_in_a_row() -> None:
     world = OnCall()
-    world.job("check", "10s", fails=False, notify=Notify(after="3"))
+    world.job("check", "10s", fails=False, notify=NotifySettings(after="3"))
     for result in "xx.xx.xx.xx.xx.xx.xx........":
         world.failing = {"check": ""} if result == "x" else {}
         world.run(10 * SECOND, tick=SECOND)
@@ -131,7 +131,7 @@ def test_failures_of_a_frequent_job_with_successes_between_them_are_not_in_a_row
 
 def test_a_job_may_be_broken_for_some_time_before_somebody_is_told() -> None:
     world = OnCall()
-    world.job("check", "1m", notify=Notify(after="20m"))
+    world.job("check", "1m", notify=NotifySettings(after="20m"))
     world.run(19 * MINUTE)
     world.failing.clear()
     world.run(10 * MINUTE)
@@ -143,14 +143,14 @@ def test_a_job_may_be_broken_for_some_time_before_somebody_is_told() -> None:
 
 
 def test_a_run_that_hangs_is_told_although_it_never_fails_three_times() -> None:
-    world = hourly(notify=Notify(after="3"), expected=5 * MINUTE)
+    world = hourly(notify=NotifySettings(after="3"), expected=5 * MINUTE)
     world.duration = 100_000 * HOUR
     world.run(40 * MINUTE)
     assert world.news() == ["sync fails"]
 
 
 def test_a_job_that_finds_no_node_is_told_at_its_first_fire() -> None:
-    world = hourly(notify=Notify(after="3"), tags={"role": "none"})
+    world = hourly(notify=NotifySettings(after="3"), tags={"role": "none"})
     world.run(35 * MINUTE)
     assert world.news() == ["sync fails"]
 
@@ -186,7 +186,7 @@ def test_a_job_that_flaps_is_one_message_and_a_weekly_reminder_until_it_stays_we
     assert 3.5 < flapping.runs / flapping.failures <= 4
     play(world, "sync", "." * 28)
     assert world.news()[6:] == ["sync is well"]
-    assert not world.store.states["sync"].in_trouble
+    assert not world.store.states["sync"].is_broken_or_flapping
 
 
 def test_a_job_that_flaps_and_then_stays_broken_is_told() -> None:
@@ -209,7 +209,7 @@ def test_a_frequent_job_that_flaps_is_told_when_five_runs_in_a_row_fail() -> Non
     assert world.news() == [*BEGINNING, "sync fails"]
 
 
-@pytest.mark.parametrize(("notify", "last"), [(Notify(), "sync flaps"), (URGENT, "sync works")])
+@pytest.mark.parametrize(("notify", "last"), [(NotifySettings(), "sync flaps"), (URGENT, "sync works")])
 def test_a_job_that_fails_every_few_minutes_gives_three_messages_in_a_quarter_of_an_hour(notify, last) -> None:
     world = OnCall()
     world.job("sync", "2m", fails=False, notify=notify)
@@ -432,9 +432,9 @@ def escalating() -> OnCall:
     """Return a cluster in which `sync` has just been told to `ops` and `pager`."""
     world = OnCall()
     world.channel("pager", apprise=PAGER, default=True)
-    world.channel("boss", escalate=Escalation(HOUR, ("board",)))
-    world.channel("board")
-    world.job("sync", notify=Notify(every=HOUR, escalate=Escalation(30 * MINUTE, ("boss",))))
+    world.channel("boss", escalate=Escalation(HOUR, ("scheduler",)))
+    world.channel("scheduler")
+    world.job("sync", notify=NotifySettings(every=HOUR, escalate=Escalation(30 * MINUTE, ("boss",))))
     world.run(7 * MINUTE)
     return world
 
@@ -444,11 +444,11 @@ def test_a_failure_that_nobody_takes_goes_to_the_next_and_all_hear_of_its_end() 
     world.run(28 * MINUTE)
     assert world.news("boss") == []
     world.run(2 * MINUTE)
-    assert (world.news("boss"), world.news("board")) == (["sync escalated"], [])
+    assert (world.news("boss"), world.news("scheduler")) == (["sync escalated"], [])
     world.run(HOUR)
     world.failing.clear()
     world.run(10 * MINUTE)
-    assert world.news("board") == ["sync escalated", "sync works"]
+    assert world.news("scheduler") == ["sync escalated", "sync works"]
 
 
 def test_a_taken_failure_is_quiet_until_it_returns_to_all() -> None:
@@ -458,7 +458,9 @@ def test_a_taken_failure_is_quiet_until_it_returns_to_all() -> None:
     assert (world.news(), world.news("pager"), world.news("boss")) == (["sync fails"], ["sync fails", "sync taken"], [])
     world.run(2 * MINUTE)
     assert [world.news(name)[-1] for name in ("ops", "pager", "boss")] == ["sync returned"] * 2 + ["sync escalated"]
-    assert {one.by for _, n in world.received for one in n.subjects if one.occasion is Occasion.RETURNED} == {"anna"}
+    assert {one.by for _, n in world.received for one in n.subjects if one.occasion is NotificationReason.RETURNED} == {
+        "anna"
+    }
 
 
 def test_a_taken_failure_that_is_repaired_is_over() -> None:
@@ -601,7 +603,11 @@ class Dying(OnCall):
             return False
 
     def _commit(self, step: Any) -> None:
-        news = step.written("notifications") or step.done or any(state and state.told for state in step.states.values())
+        news = (
+            step.records_of_kind("notifications")
+            or step.handled_requests
+            or any(state and state.told for state in step.states.values())
+        )
         self.commits += 2 if news else 0
         if news and self.commits - 2 == self.fatal:
             raise InterruptedError
@@ -617,7 +623,7 @@ def a_night(fatal: int) -> Dying:
     world.channel("boss")
     world.silence(jobs=("silent",), until=world.now + 25 * MINUTE)
     world.job("silent", "20m")
-    world.job("sync", "20m", notify=Notify(escalate=Escalation(5 * MINUTE, ("boss",))))
+    world.job("sync", "20m", notify=NotifySettings(escalate=Escalation(5 * MINUTE, ("boss",))))
     world.run(24 * MINUTE)
     assert "silent fails" not in world.news()
     world.run(6 * MINUTE)
@@ -658,7 +664,7 @@ def test_what_an_earlier_release_has_told_is_not_told_again_and_its_end_is() -> 
     world = hourly()
     play(world, "sync", "x")
     world.crash()
-    assert world.store.states["sync"].told != Told()
+    assert world.store.states["sync"].told != StagedNotificationLog()
     world.store.states["sync"] = msgspec.structs.replace(world.store.states["sync"], told=None, flapping=None)
     play(world, "sync", "x.")
     assert world.news() == ["sync fails", "sync works"]
@@ -670,7 +676,13 @@ def test_whatever_happens_people_end_up_knowing_what_is_broken(seed: int) -> Non
     rng, night = world.rng, Blackout(start=world.now + HOUR, end=world.now + 2 * HOUR)
     world.channel("ops", default=True, limit=3, quiet=(night,))
     world.channel("pager", apprise=PAGER, default=True, limit=3, quiet=(night,))
-    kinds = (Notify(), URGENT, Notify(after="2"), Notify(after="10m"), Notify(every=20 * MINUTE))
+    kinds = (
+        NotifySettings(),
+        URGENT,
+        NotifySettings(after="2"),
+        NotifySettings(after="10m"),
+        NotifySettings(every=20 * MINUTE),
+    )
     late = {"catchup": Catchup(HOUR, CatchupPolicy.LATEST), "grace": HOUR}
     names = [world.job(f"job{n}", "4m", fails=False, notify=notify, **late).name for n, notify in enumerate(kinds)]
     for _ in range(40):
@@ -690,7 +702,9 @@ def test_whatever_happens_people_end_up_knowing_what_is_broken(seed: int) -> Non
     for failing in (names[:3], []):
         world.failing = dict.fromkeys(failing, "")
         world.run(2 * HOUR, tick=2 * MINUTE)
-        while {name for name in names if world.store.states[name].in_trouble} != {*failing} or world.store.silences:
+        while {name for name in names if world.store.states[name].is_broken_or_flapping} != {
+            *failing
+        } or world.store.silences:
             assert world.now < night.end + 9 * DAY
             world.run(HOUR, tick=HOUR // 4)
         world.run(HOUR, tick=2 * MINUTE)

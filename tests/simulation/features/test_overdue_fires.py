@@ -10,9 +10,9 @@ import pytest
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.features.alerts.watchdog import overdue_fires
-from dkronpy.features.alerts.watchdog.overdue_fires import OverdueFires
+from dkronpy.features.alerts.watchdog.overdue_fires import OverdueFireDetector
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.history.contract import Query, Slice
+from dkronpy.storage.history.contract import ExecutionQuery, ExecutionSlice
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
 
@@ -28,7 +28,7 @@ class Follower:
         self._epoch = 0
         self.mirror = SimpleNamespace()
         self._look()
-        self.fires = OverdueFires(cast(Any, self.mirror), cast(Any, self), lambda: world.now)
+        self.fires = OverdueFireDetector(cast(Any, self.mirror), cast(Any, self), lambda: world.now)
 
     def _look(self) -> None:
         store = self._world.store
@@ -41,14 +41,14 @@ class Follower:
     async def catch_up(self) -> None:
         """The simulated cluster has only one history, which is never behind."""
 
-    async def query(self, query: Query, *, limit: int) -> Slice:
+    async def query(self, query: ExecutionQuery, *, limit: int) -> ExecutionSlice:
         found = [execution for key, execution in self._world.history.items() if key[0] == query.job]
         found.sort(key=lambda execution: execution.group, reverse=True)
-        return Slice(tuple(found[:limit]), None)
+        return ExecutionSlice(tuple(found[:limit]), None)
 
     async def check(self) -> dict[str, int]:
         self._look()
-        if self._world.board is None or self._world.epoch != self._epoch:
+        if self._world.scheduler is None or self._world.epoch != self._epoch:
             self._epoch = self._world.epoch
             self.fires.restart()
         await self.fires.check()
@@ -78,7 +78,7 @@ def some_job(world: World, name: str) -> Job:
 
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_no_false_alarm(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
-    monkeypatch.setattr(overdue_fires, "LATE", LATE)
+    monkeypatch.setattr(overdue_fires, "MAX_DECISION_DELAY_NS", LATE)
     world = World(seed, nodes=2)  # with odd seeds, the leader's clock changes
     world.take_lead()
     follower = Follower(world)
@@ -103,14 +103,14 @@ async def test_no_false_alarm(monkeypatch: pytest.MonkeyPatch, seed: int) -> Non
                 world.trigger(name, world.now + SECOND)
             case _:
                 pass
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
         world.advance(SECOND, tick=SECOND)
         assert await follower.check() == {}
 
 
 async def test_a_leader_that_has_lost_a_job_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(overdue_fires, "LATE", LATE)
+    monkeypatch.setattr(overdue_fires, "MAX_DECISION_DELAY_NS", LATE)
     world = World(1, faults=False)
     world.take_lead()
     for name in ("good", "lost"):
@@ -119,7 +119,7 @@ async def test_a_leader_that_has_lost_a_job_is_noticed(monkeypatch: pytest.Monke
     found: dict[str, int] = {}
     for second in range(60):
         world.advance(SECOND, tick=SECOND)
-        if second == 20 and world.board is not None:
-            world.board.timeline.remove("lost")
+        if second == 20 and world.scheduler is not None:
+            world.scheduler.timeline.remove("lost")
         found |= await follower.check()
     assert set(found) == {"lost"}

@@ -17,12 +17,12 @@ from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.timing import exclusions, fires
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.switching import revisions, waiting_revision
-from dkronpy.features.replay.backups import from_backup
-from dkronpy.features.replay.findings import Findings, Gap, Topic
+from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
+from dkronpy.features.replay.backups import read_recording_from_backup
+from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.period import replay
-from dkronpy.storage.backup.file import Line
-from dkronpy.storage.history.contract import Retention
+from dkronpy.storage.backup.file import BackupLine
+from dkronpy.storage.history.contract import RetentionPolicy
 from tests.conftest import seeds
 from tests.simulation.world import World
 from tests.support.features.recorded import START, backup_of, eventful, pruned
@@ -31,8 +31,10 @@ HOUR = 3600 * SECOND
 SEEDS = seeds(6, full=100)
 
 
-def replayed(world: World, lines: Iterable[Line] = (), *, start: int = START, timezone: str = "UTC") -> Findings:
-    recording = from_backup(lines or backup_of(world), "backup", start)
+def replayed(
+    world: World, lines: Iterable[BackupLine] = (), *, start: int = START, timezone: str = "UTC"
+) -> ReplayFindings:
+    recording = read_recording_from_backup(lines or backup_of(world), "backup", start)
     return replay(recording, list(recording.jobs), start, world.now, timezone)
 
 
@@ -46,13 +48,17 @@ def test_the_same_rules_decide_the_same(seed: int) -> None:
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
     "retention",
-    [Retention(count=5), Retention(count=20, failed_count=2), Retention(age=60 * SECOND, failed_age=200 * SECOND)],
+    [
+        RetentionPolicy(count=5),
+        RetentionPolicy(count=20, failed_count=2),
+        RetentionPolicy(age=60 * SECOND, failed_age=200 * SECOND),
+    ],
 )
-def test_pruned_and_merged_records_are_no_differences(seed: int, retention: Retention) -> None:
+def test_pruned_and_merged_records_are_no_differences(seed: int, retention: RetentionPolicy) -> None:
     world = eventful(seed)
     findings = replayed(world, pruned(backup_of(world), retention, world.now))
     assert findings.deviations == []
-    assert Gap.FORGOTTEN in findings.gaps
+    assert RecordingGap.FORGOTTEN in findings.gaps
 
 
 def test_a_period_may_begin_while_runs_are_queued() -> None:
@@ -67,17 +73,17 @@ def test_a_switch_from_another_scheduler_is_no_difference() -> None:
     world.take_lead()
     shadow = world.put(Job("moved", schedule="*/20 * * * * *", shadow=True, concurrency=Concurrency.FORBID))
     world.advance(101 * SECOND)
-    waiting = world.put(waiting_revision(shadow, world.now))
+    waiting = world.put(build_waiting_revision(shadow, world.now))
     world.advance(90 * SECOND)
     world.trigger("moved")
     world.advance(30 * SECOND)
-    for revision in revisions(waiting, {"": waiting.since + 10 * SECOND}, world.now):
+    for revision in build_final_revisions(waiting, {"": waiting.since + 10 * SECOND}, world.now):
         world.writes_ahead = revision.since - world.now
         world.put(revision)
     world.advance(100 * SECOND)
     findings = replayed(world)
     assert findings.deviations == []
-    assert findings.checked[Topic.OUTCOME] == 16
+    assert findings.checked[DecisionTopic.OUTCOME] == 16
 
 
 # ---- Changes of the rules.
@@ -101,7 +107,7 @@ def places(more: int) -> tuple[object, str, Any]:
     def free(queue: RunQueue, names: Iterable[str]) -> str | None:
         return next((name for name in names if queue._used_slots[name] < queue.limits.get(name, 1) + more), None)
 
-    return RunQueue, "free", free
+    return RunQueue, "find_free_group", free
 
 
 def drawn(name: str, purpose: str, choices: int) -> int:
@@ -112,44 +118,47 @@ def setting(**fields: Any) -> Callable[[Job], Job]:
     return lambda job: replace(job, **fields)
 
 
-CHANGES: dict[str, tuple[Topic, tuple[object, str, Any]]] = {
-    "hashes": (Topic.FIRE, (fires, "parse", lambda text, zone, job, hash: parse(text, zone, job=f"{job}!"))),
-    "spread": (Topic.FIRE, (fires, "draw", drawn)),
-    "calendars": (Topic.OUTCOME, (exclusions, "_cached_spans", lambda *_: ())),
-    "pauses": (Topic.OUTCOME, (Pause, "covers", lambda *_: False)),
+CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
+    "hashes": (DecisionTopic.FIRE, (fires, "parse", lambda text, zone, job, hash: parse(text, zone, job=f"{job}!"))),
+    "spread": (DecisionTopic.FIRE, (fires, "hash_in_range", drawn)),
+    "calendars": (DecisionTopic.OUTCOME, (exclusions, "_cached_spans", lambda *_: ())),
+    "pauses": (DecisionTopic.OUTCOME, (Pause, "covers", lambda *_: False)),
     "triggers in a pause": (
-        Topic.OUTCOME,
-        (triggers, "_skip_reason", lambda board, *_: Reason.PAUSED if board.paused else None),
+        DecisionTopic.OUTCOME,
+        (triggers, "_skip_reason", lambda scheduler, *_: Reason.PAUSED if scheduler.is_paused else None),
     ),
-    "catch-up": (Topic.OUTCOME, with_job(exclusions, "lateness", 0, setting(catchup=Catchup(HOUR)))),
+    "catch-up": (DecisionTopic.OUTCOME, with_job(exclusions, "too_late_reason", 0, setting(catchup=Catchup(HOUR)))),
     "overlap allowed": (
-        Topic.OUTCOME,
+        DecisionTopic.OUTCOME,
         with_job(starting, "find_blocker", 1, swapping(Concurrency.FORBID, Concurrency.ALLOW)),
     ),
     "overlap forbidden": (
-        Topic.OUTCOME,
+        DecisionTopic.OUTCOME,
         with_job(starting, "find_blocker", 1, swapping(Concurrency.ALLOW, Concurrency.FORBID)),
     ),
     "a longer queue": (
-        Topic.OUTCOME,
+        DecisionTopic.OUTCOME,
         with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
     ),
     "a shorter queue": (
-        Topic.OUTCOME,
+        DecisionTopic.OUTCOME,
         with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
     ),
-    "one more place": (Topic.OUTCOME, places(1)),
-    "one place less": (Topic.QUEUE, places(-1)),
-    "replacing": (Topic.QUEUE, (queued, "NEWEST_ONLY", set())),
-    "more retries": (Topic.RETRY, with_job(results, "retry", 0, lambda job: replace(job, retries=job.retries + 1))),
-    "no retries": (Topic.RETRY, with_job(results, "retry", 0, setting(retries=0))),
-    "back-off": (
-        Topic.RETRY,
-        with_job(results, "retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
+    "one more place": (DecisionTopic.OUTCOME, places(1)),
+    "one place less": (DecisionTopic.QUEUE, places(-1)),
+    "replacing": (DecisionTopic.QUEUE, (queued, "NEWEST_ONLY_POLICIES", set())),
+    "more retries": (
+        DecisionTopic.RETRY,
+        with_job(results, "plan_retry", 0, lambda job: replace(job, retries=job.retries + 1)),
     ),
-    "dependents of failures": (Topic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: True)),
-    "no dependents": (Topic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: False)),
-    "any parent": (Topic.DEPENDENT, (Dependency, "alone", True)),
+    "no retries": (DecisionTopic.RETRY, with_job(results, "plan_retry", 0, setting(retries=0))),
+    "back-off": (
+        DecisionTopic.RETRY,
+        with_job(results, "plan_retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
+    ),
+    "dependents of failures": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: True)),
+    "no dependents": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: False)),
+    "any parent": (DecisionTopic.DEPENDENT, (Dependency, "needs_only_one_parent", True)),
 }
 
 
@@ -176,7 +185,7 @@ def test_a_change_in_the_order_of_the_queue_is_found(monkeypatch: pytest.MonkeyP
     world.advance(200 * SECOND)
     assert replayed(world).deviations == []
     monkeypatch.setattr(*with_job(RunQueue, "rank", 1, lambda job: replace(job, priority=-job.priority)))
-    assert {each[1:] for each in replayed(world).deviations} == {("job2", Topic.QUEUE, "runs", "waits")}
+    assert {each[1:] for each in replayed(world).deviations} == {("job2", DecisionTopic.QUEUE, "runs", "waits")}
 
 
 # ---- Time zones, clocks and long outages.
@@ -199,8 +208,8 @@ def test_a_change_in_the_night_of_a_clock_change_is_found(monkeypatch: pytest.Mo
     monkeypatch.setattr(fires, "parse", lambda text, *_, **__: parse(text, "Etc/GMT-1"))
     first, second, *_ = replayed(world).deviations
     night = 1_806_195_600 * SECOND  # 2027-03-28T01:00Z
-    assert first == (night, "nightly", Topic.FIRE, "runs", "no fire")
-    assert second == (night + HOUR // 2, "nightly", Topic.FIRE, "no fire", "fires")
+    assert first == (night, "nightly", DecisionTopic.FIRE, "runs", "no fire")
+    assert second == (night + HOUR // 2, "nightly", DecisionTopic.FIRE, "no fire", "fires")
 
 
 def test_an_unknown_zone_of_the_servers_is_no_difference() -> None:
@@ -208,9 +217,9 @@ def test_an_unknown_zone_of_the_servers_is_no_difference() -> None:
     (edit,) = world.store.edits["nightly"]
     world.store.edits["nightly"] = [replace(edit, job=replace(world.store.jobs["nightly"], timezone=""))]
     guessed = replayed(world, timezone="")
-    assert (guessed.deviations, list(guessed.gaps[Gap.ZONE])) == ([], ["nightly"])
+    assert (guessed.deviations, list(guessed.gaps[RecordingGap.ZONE])) == ([], ["nightly"])
     named = replayed(world, timezone="Asia/Kathmandu")
-    assert (named.deviations, Gap.ZONE in named.gaps) == ([], False)
+    assert (named.deviations, RecordingGap.ZONE in named.gaps) == ([], False)
     assert {deviation.job for deviation in replayed(world, timezone="UTC").deviations} == {"nightly"}
 
 
@@ -226,7 +235,7 @@ def test_a_clock_that_was_ahead_is_no_difference() -> None:
     world.put(Job("tick", schedule="5/10 * * * * *"))
     world.advance(400 * SECOND)
     findings = replayed(world)
-    assert (findings.deviations, list(findings.gaps[Gap.CLOCK])) == ([], ["tick"])
+    assert (findings.deviations, list(findings.gaps[RecordingGap.CLOCK])) == ([], ["tick"])
 
 
 @pytest.mark.slow
@@ -241,7 +250,7 @@ def test_fires_that_share_a_record_are_counted(monkeypatch: pytest.MonkeyPatch) 
     world.advance(10 * SECOND)
     (shared,) = (execution for execution in world.history.values() if execution.count > 1)
     findings = replayed(world)
-    assert (findings.deviations, findings.gaps[Gap.MERGED]) == ([], {"tick": shared.count - 1})
+    assert (findings.deviations, findings.gaps[RecordingGap.MERGED]) == ([], {"tick": shared.count - 1})
     monkeypatch.setattr(fires, "parse", lambda *_, **__: parse("* * * * * *", "UTC"))
-    more = (shared.fire, "tick", Topic.FIRE, f"{shared.count} fires", f"{2 * shared.count - 1} fires")
+    more = (shared.fire, "tick", DecisionTopic.FIRE, f"{shared.count} fires", f"{2 * shared.count - 1} fires")
     assert more in replayed(world).deviations

@@ -12,21 +12,22 @@ import msgspec
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job import Job, JobState, JobStatus
-from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.records import Backfill, BackfillPolicy, TriggerRecord
-from dkronpy.core.planner.backfills import progress_of
+from dkronpy.core.planner.backfills import backfill_progress
 from dkronpy.core.values.units import DAY, MINUTE, SECOND
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.model.notification import Alarm
-from dkronpy.features.alerts.model.silence import SilenceSpec, TakeSpec
+from dkronpy.features.alerts.model.silence import AcknowledgeSpec, SilenceSpec
 from dkronpy.features.standby.kinds import DELETIONS
-from dkronpy.features.standby.model import with_shared
-from dkronpy.features.standby.store import pairing_of, shared_kinds, shared_records
+from dkronpy.features.standby.model import with_replicated_fields
+from dkronpy.features.standby.store import pairing_of, replicated_kinds, replicated_records
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.catalog.kinds import Standby
+from dkronpy.storage.catalog.kinds import OnStandby
 from tests.conftest import sample
 from tests.simulation.features.test_on_call import words
 from tests.simulation.regions import Outside, Region, pair, region
@@ -71,12 +72,12 @@ async def act(at: Region, minute: int) -> None:
                 await at.channels.put(name, OPS | {"default": name == "ops"}, by="ann")
             await catalog.secrets.put("old", "swordfish", None, by="ann")
             for name in ("old", "red"):
-                await catalog.roles.put(Role(name, Level.VIEWER, jobs=(f"{name}-*",)), by="ann")
+                await catalog.roles.put(Role(name, RoleLevel.VIEWER, jobs=(f"{name}-*",)), by="ann")
             await at.views.put("old view", "#/jobs", by="ann")
             await catalog.groups.define("old", 2, "", by="ann")
             for name in ("mended", "taken", "deleted", "disabled", "silenced", "red-flaps"):
                 await add(at, name, "0 * * * * *")
-            await add(at, "broken", "0 * * * * *", notify=Notify(every=5 * MINUTE + 30 * SECOND))
+            await add(at, "broken", "0 * * * * *", notify=NotifySettings(every=5 * MINUTE + 30 * SECOND))
             for name in ("slow-bad", "slow-good", "left", "right", "brief", "past", "cleared"):
                 await add(at, name)
             await add(at, "stuck", expected=100 * SECOND)
@@ -88,7 +89,7 @@ async def act(at: Region, minute: int) -> None:
             await run(at, "cleared")
             outside.failing ^= {"red-flaps"}
         case 2:
-            await at.silences.take("taken", TakeSpec(), by="bob")
+            await at.silences.acknowledge("taken", AcknowledgeSpec(), by="bob")
             await run(at, "slow-bad", "slow-good", "left", "once", "stuck")
             outside.failing |= {"brief"}
             await run(at, "brief")
@@ -107,7 +108,7 @@ async def act(at: Region, minute: int) -> None:
             await catalog.requests.clear("cleared", by="ann")
         case 6:
             await at.channels.delete("old", by="ann")
-            await catalog.secrets.delete("old", by="ann", sees=lambda _: True)
+            await catalog.secrets.delete("old", by="ann", can_see=lambda _: True)
             await catalog.roles.delete("old", by="ann")
             await at.views.delete("old view", by="ann")
             await catalog.groups.undefine("old", by="ann")
@@ -139,7 +140,7 @@ def plain(value: Any) -> Any:
 def content(at: Region) -> dict[str, Any]:
     """Return the records that the two clusters of a pair share."""
     keys, records = at.keys, {}
-    for kind, id, stored in shared_records(at.mirror):
+    for kind, id, stored in replicated_records(at.mirror):
         value = stored.value
         if kind is keys.state:
             assert value.leftovers is None, id
@@ -147,8 +148,8 @@ def content(at: Region) -> dict[str, Any]:
                 continue
             heard = () if value.told is None else value.told.after.heard
             records[f"heard/{id}"] = [(one.receiver, one.owed, one.by) for one in heard]
-            value = with_shared(JobState(), msgspec.structs.replace(value, absorbed=None, told=None))
-        elif kind.life_cycle.standby is Standby.TWO_WAY:
+            value = with_replicated_fields(JobState(), msgspec.structs.replace(value, absorbed=None, told=None))
+        elif kind.life_cycle.standby is OnStandby.TWO_WAY:
             value = msgspec.structs.replace(value, by="")
         if kind is not keys.of(DELETIONS):
             records[f"{kind.name}/{value.job if kind is keys.of(SILENCES) else id}"] = plain(msgspec.to_builtins(value))
@@ -247,7 +248,7 @@ def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     of_runs = "runs kills clears hostreports imported receipts comparisons"
     of_nodes = "drains limits absences executors growth sources files takeover alarms leader lease cursor standby"
     of_people = "tokens sessions people notifications activity edits"
-    assert keys.kinds.keys() - shared_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
+    assert keys.kinds.keys() - replicated_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
 
 
 # ---- Switches that nobody has planned.
@@ -265,14 +266,14 @@ async def test_a_takeover_knows_what_is_broken_who_has_it_and_who_was_not_told_y
             await add(east, name)
         await run(east, "taken")
         await asyncio.sleep(60)
-        id, _ = await east.silences.take("taken", TakeSpec(), by="bob")
+        id, _ = await east.silences.acknowledge("taken", AcknowledgeSpec(), by="bob")
         await asyncio.sleep(2)
         for _ in range(2):
             await run(east, "brief")
             await asyncio.sleep(3)
             outside.failing.clear()
         await east.kill()
-        await west.alarms.begin("standby/link", Alarm("It does not answer.", time.time_ns(), "s1"))
+        await west.alarms.raise_alarm("standby/link", Alarm("It does not answer.", time.time_ns(), "s1"))
         await asyncio.sleep(120)
         assert told(outside) == ["taken fails", "standby/link fails"]
 
@@ -350,7 +351,7 @@ async def test_a_backfill_that_is_cancelled_on_the_standby_stops_in_the_other_cl
         assert len(outside.starts) == 1
         for one in (east, west):
             assert one.mirror.backfills["past"].value.cancelled_by == "bob"
-            assert progress_of(wanted, state(one, "past")).ended
+            assert backfill_progress(wanted, state(one, "past")).ended
 
 
 @pytest.mark.parametrize("after_switch", [False, True])
@@ -365,7 +366,7 @@ async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(af
             await second.promote()
             first, second = second, first
         await second.channels.delete("ops", by="ann")
-        await second.catalog.secrets.delete("db", by="ann", sees=lambda _: True)
+        await second.catalog.secrets.delete("db", by="ann", can_see=lambda _: True)
         await asyncio.sleep(5)
         assert ([*first.mirror.table(CHANNELS)], [*first.mirror.secrets]) == (["ops"], ["db"])
         for one in (second, first):

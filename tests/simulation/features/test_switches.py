@@ -6,9 +6,10 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Reason, State
-from dkronpy.features.migration.model import switching
+from dkronpy.features.migration.model import cutover_rules
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
 
@@ -29,7 +30,7 @@ class Moving(World):
         for _ in range(seconds):
             self.ran_there.update((self.now // SECOND + 1, node) for node, active in self.old.items() if active)
             self.advance(SECOND)
-            if self.board is None and self.rng.random() < 0.5:
+            if self.scheduler is None and self.rng.random() < 0.5:
                 self.take_lead()
 
     def write(self, *revisions: Job) -> None:
@@ -37,12 +38,12 @@ class Moving(World):
         edits = [Edit(job.since, job=job) for job in revisions]
         self.store.jobs["a"] = revisions[-1]
         self.store.edits["a"] += edits
-        self._watched(lambda board: board.inbox.edits.extend(("a", edit) for edit in edits))
+        self._watched(lambda scheduler: scheduler.inbox.edits.extend(("a", edit) for edit in edits))
 
     def switch(self, *, outage: int, called_off: bool = False) -> None:
-        job = switching.waiting_revision(self.store.jobs["a"], self.now)
+        job = cutover_rules.build_waiting_revision(self.store.jobs["a"], self.now)
         self.write(job)
-        while (since := switching.waiting_since(job, self.store.states.get("a", JobState()))) is None:
+        while (since := cutover_rules.waiting_since(job, self.store.states.get("a", JobState()))) is None:
             self.wait(1)
         cuts = {}
         for node in () if called_off else self.old:
@@ -58,7 +59,7 @@ class Moving(World):
             )
             self.now += outage * SECOND
         self.wait(1)
-        self.write(*switching.revisions(job, cuts, self.now))
+        self.write(*cutover_rules.build_final_revisions(job, cuts, self.now))
 
     def check(self) -> None:
         end = self.now // SECOND

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
@@ -17,8 +17,8 @@ def world(request: pytest.FixtureRequest) -> OnCall:
     world = OnCall()
     world.run(MINUTE)
     for team in "ab":
-        world.role(Role(f"team-{team}", Level.EDITOR, jobs=(f"{team}-*",)))
-    world.role(Role("platform", Level.EDITOR, jobs=("a-*", "b-*")))
+        world.role(Role(f"team-{team}", RoleLevel.EDITOR, jobs=(f"{team}-*",)))
+    world.role(Role("platform", RoleLevel.EDITOR, jobs=("a-*", "b-*")))
     if request.param == "a new leader":
         world.crash()
     return world
@@ -71,7 +71,7 @@ def test_a_success_of_one_team_does_not_end_the_cause_of_another(world: OnCall) 
 
 
 def test_a_flood_does_not_push_another_team_out_of_the_list(world: OnCall, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(outbox, "MAX_KEPT", 2)
+    monkeypatch.setattr(outbox, "MAX_KEPT_NOTIFICATIONS", 2)
     for name in ("b-1", "a-1", "a-2", "a-3", "a-4"):
         world.fail_once(name)
     assert [one.subjects[0].name for one in world.store.notifications.values()] == ["b-1", "a-3", "a-4"]

@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 
-from dkronpy.cluster.gossip.codec.framing import PushPull, StreamReader, make_packet, make_stream
-from dkronpy.cluster.gossip.codec.messages import Address, Message, decode_message
+from dkronpy.cluster.gossip.codec.framing import PushPull, StreamDecoder, make_packet, make_stream
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, Message, decode_message
 from dkronpy.cluster.gossip.context import (
     Effect,
     EventReceived,
@@ -24,7 +24,7 @@ from dkronpy.cluster.gossip.context import (
     StartPushPull,
     StreamPing,
 )
-from dkronpy.cluster.gossip.profile import LAN, Profile
+from dkronpy.cluster.gossip.profile import LAN, GossipProfile
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
@@ -42,7 +42,7 @@ _TCP_OVERHEAD = 400
 class SimNode:
     """A node that runs in the network."""
 
-    def __init__(self, network: Network, serf: Serf, address: Address) -> None:
+    def __init__(self, network: Network, serf: Serf, address: GossipAddress) -> None:
         self.network = network
         self.serf = serf
         self.address = address
@@ -80,7 +80,7 @@ class Network:
         loss: float = 0.0,
         duplicates: float = 0.0,
         delay: tuple[int, int] = (1 * MS, 5 * MS),
-        profile: Profile = LAN,
+        profile: GossipProfile = LAN,
     ) -> None:
         self.rng = random.Random(seed)
         self.now = 0
@@ -90,7 +90,7 @@ class Network:
         self.profile = profile
         self.cut: Callable[[str, str], bool] = lambda _a, _b: False
         self.nodes: dict[str, SimNode] = {}
-        self._at: dict[Address, SimNode] = {}
+        self._at: dict[GossipAddress, SimNode] = {}
         self._events: list[tuple[int, int, Callable[[], None]]] = []
         self._made = 0
         self.packets: Counter[str] = Counter()
@@ -102,10 +102,10 @@ class Network:
 
     # ---- nodes
 
-    def add(self, name: str, *, address: Address | None = None, tags: Mapping[str, str] | None = None) -> SimNode:
+    def add(self, name: str, *, address: GossipAddress | None = None, tags: Mapping[str, str] | None = None) -> SimNode:
         """Start a node. One of the same name that is down is replaced."""
         number = len(self._at) + 1
-        address = address or Address(f"10.0.{number >> 8}.{number & 255}", 8946)
+        address = address or GossipAddress(f"10.0.{number >> 8}.{number & 255}", 8946)
         serf = Serf(
             self.profile,
             random.Random(self.rng.random()),
@@ -171,7 +171,7 @@ class Network:
     # ---- what nodes want done
 
     def settle(self, node: SimNode) -> None:
-        for effect in node.serf.take():
+        for effect in node.serf.take_effects():
             match effect:
                 case SendPacket():
                     self._send(node, effect)
@@ -187,7 +187,7 @@ class Network:
                     node.effects.append(effect)
                 case _:
                     node.effects.append(effect)
-        deadline = node.serf.deadline()
+        deadline = node.serf.next_deadline()
         if deadline is not None and (node.wake_at is None or deadline < node.wake_at):
             node.wake_at = deadline
             self.at(deadline, lambda: self._wake(node, deadline))
@@ -206,7 +206,7 @@ class Network:
     def _later(self, action: Callable[[], None]) -> None:
         self.at(self.now + self.rng.randrange(*self.delay), action)
 
-    def _reaches(self, node: SimNode, to: Address) -> SimNode | None:
+    def _reaches(self, node: SimNode, to: GossipAddress) -> SimNode | None:
         """Return the node at this address, if the sender can reach it."""
         found = self._at.get(to)
         return found if found is not None and found.up and not self.cut(node.name, found.name) else None
@@ -223,7 +223,7 @@ class Network:
         for _ in range(2 if self.rng.random() < self.duplicates else 1):
             self._later(lambda: self._receive(to, messages, node.address))
 
-    def _receive(self, node: SimNode, messages: list[Message], sender: Address) -> None:
+    def _receive(self, node: SimNode, messages: list[Message], sender: GossipAddress) -> None:
         def take() -> None:
             for message in messages:
                 node.serf.handle(message, sender)
@@ -235,7 +235,7 @@ class Network:
         if to is not None and to.name == effect.ping.node and not self.cut(to.name, node.name):
             self._later(lambda: node.do(lambda: node.serf.on_stream_ack(effect.ping.seq_no)))
 
-    def _exchange(self, node: SimNode, address: Address, *, join: bool = False) -> None:
+    def _exchange(self, node: SimNode, address: GossipAddress, *, join: bool = False) -> None:
         to = self._reaches(node, address)
         if to is None or self.cut(to.name, node.name):
             return
@@ -258,7 +258,7 @@ class Network:
     def _carry(self, node: SimNode, *, join: bool = False) -> PushPull:
         wire = make_stream(node.serf.state(join=join))
         self.bytes[node.name] += len(wire) + _TCP_OVERHEAD
-        message = StreamReader().feed(wire)
+        message = StreamDecoder().feed(wire)
         assert isinstance(message, PushPull)
         return message
 

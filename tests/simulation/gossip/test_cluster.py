@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
-from dkronpy.cluster.gossip.profile import LAN, LOCAL, WAN, Profile
+from dkronpy.cluster.gossip.profile import LAN, LOCAL, WAN, GossipProfile
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
 from tests.conftest import FULL, seeds
@@ -59,7 +59,7 @@ def test_a_hundred_nodes_on_a_network_that_loses_five_percent() -> None:
 
 
 @pytest.mark.parametrize(("profile", "slowest"), [(LAN, 15), (WAN, 60), (LOCAL, 10)])
-def test_every_profile_detects_dead_nodes(profile: Profile, slowest: int) -> None:
+def test_every_profile_detects_dead_nodes(profile: GossipProfile, slowest: int) -> None:
     network = Network(4, profile=profile)
     nodes = settled(network, 5)
     network.kill(nodes[2])
@@ -206,7 +206,7 @@ def test_a_dead_node_may_return(moved: bool, down: int) -> None:
     victim = nodes[4]
     network.kill(victim)
     network.run(down * SECOND)
-    address = Address("10.9.9.9", 8946) if moved else victim.address
+    address = GossipAddress("10.9.9.9", 8946) if moved else victim.address
     back = network.add(victim.name, address=address, tags={"new": "tag"})
     network.join(back, nodes[0])
     nodes[4] = back
@@ -233,13 +233,13 @@ def test_a_node_that_restarts_elsewhere_is_soon_known_to_all() -> None:
     for number, victim in enumerate(nodes[:3]):
         network.kill(victim)
         network.run(SECOND // 2)
-        back = network.add(victim.name, address=Address(f"10.9.9.{number + 1}", 8946))
+        back = network.add(victim.name, address=GossipAddress(f"10.9.9.{number + 1}", 8946))
         others = [node for node in nodes if node is not victim]
         for other in others[:3]:
             network.join(back, other)
 
         def known(there: str = back.address.host, name: str = victim.name, asked: list[SimNode] = others[:3]) -> bool:
-            return all((name, there) in {(m.name, m.addr) for m in node.serf.members() if m.alive} for node in asked)
+            return all((name, there) in {(m.name, m.addr) for m in node.serf.members() if m.is_alive} for node in asked)
 
         assert network.run(2 * SECOND, known)
         nodes[number] = back
@@ -252,7 +252,7 @@ def test_the_newer_of_two_nodes_with_the_same_name_stops() -> None:
     network = Network(11)
     nodes = settled(network, 10)
     first = nodes[4]
-    second = network.add(first.name, address=Address("10.9.9.9", 8946))
+    second = network.add(first.name, address=GossipAddress("10.9.9.9", 8946))
     network.join(second, nodes[0])
     network.run(MINUTE)
     assert second.effects[-1] == NameLost(first.address)
@@ -282,7 +282,7 @@ def test_every_node_receives_an_event_once() -> None:
     nodes = settled(network, 30)
     for number in range(5):
         sender = nodes[number]
-        sender.do(lambda sender=sender, number=number: sender.serf.event(f"e{number}", b"payload"))
+        sender.do(lambda sender=sender, number=number: sender.serf.send_event(f"e{number}", b"payload"))
         network.run(100 * MS)
     network.run(MINUTE)
     assert all(sorted(network.heard(node)) == ["e0", "e1", "e2", "e3", "e4"] for node in nodes)
@@ -293,7 +293,7 @@ def test_queries_are_acknowledged_and_relayed() -> None:
     network = Network(14, loss=0.2)
     nodes = settled(network, 30)
     asker = nodes[0]
-    asker.do(lambda: asker.serf.queries.ask("_serf_ping", ack=True, relays=3))
+    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, relays=3))
     begun = network.now
     network.run(MINUTE, lambda: isinstance(asker.effects[-1], QueryClosed))
     assert network.now - begun == pytest.approx(6_400 * MS, abs=200 * MS)
@@ -307,10 +307,10 @@ def test_queries_only_reach_members_that_pass_the_filters() -> None:
     nodes[2].do(lambda: nodes[2].serf.set_tags({"role": "web-7"}))
     network.run(2 * SECOND)
     asker = nodes[0]
-    asker.do(lambda: asker.serf.queries.ask("_serf_ping", ack=True, nodes=["n001", "n004"]))
+    asker.do(lambda: asker.serf.queries.send("_serf_ping", ack=True, nodes=["n001", "n004"]))
     for expression in (r"^web-\d$", "(a|"):
         tags = {"role": expression}
-        asker.do(lambda tags=tags: asker.serf.queries.ask("_serf_ping", ack=True, tags=tags))
+        asker.do(lambda tags=tags: asker.serf.queries.send("_serf_ping", ack=True, tags=tags))
     network.run(30 * SECOND)
     acks = [effect.member for effect in asker.effects if isinstance(effect, QueryAcked)]
     assert sorted(acks) == ["n001", "n002", "n004"]

@@ -20,17 +20,17 @@ from msgspec.structs import asdict, replace
 
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.nodes.order import Ended
-from dkronpy.core.model.outage import Notify, Occasion, Urgency
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.outage import NotificationReason, NotifySettings, Urgency
 from dkronpy.core.model.records import Backfill, BackfillPolicy
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.features.alerts.messages.gathering import current
+from dkronpy.features.alerts.messages.gathering import current_facts
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.features.alerts.state.outbox import Delivery, in_order
+from dkronpy.features.alerts.state.outbox import DeliveryResult, due_in_send_order
 from dkronpy.features.alerts.store.silences import ActiveSilences
 from tests.simulation.guarantee.checker import Attempt, Checker, Log, Message, Receiver, Settings, Span
 from tests.simulation.watched import Watched
@@ -113,7 +113,7 @@ class Week(Watched):
 
     def _draw_notify(self):
         draw = self.draw
-        return Notify(
+        return NotifySettings(
             to=draw.choice((None, None, None, ("team",), ("pager",), ("team", "pager"), ("nowhere",), ())),
             after=draw.choice(("", "", "", "", "2", "3", "20m")),
             level=draw.choice((Urgency.NORMAL, Urgency.NORMAL, Urgency.URGENT)),
@@ -139,7 +139,7 @@ class Week(Watched):
             grace=draw.choice((MINUTE, 10 * MINUTE)),
             expected=draw.choice((10 * MINUTE, 2 * HOUR, 30 * DAY)),
             retries=draw.choice((0, 0, 1, 2)),
-            retry=Retry(initial=draw.choice((SECOND, 3 * MINUTE))),
+            retry=RetryPolicy(initial=draw.choice((SECOND, 3 * MINUTE))),
             notify=self._draw_notify(),
             **fields,
         )
@@ -151,8 +151,8 @@ class Week(Watched):
         settings = Settings(
             urgent=notify.level is Urgency.URGENT,
             to=notify.to,
-            failures=notify.failures,
-            patience=seconds(notify.patience),
+            failures=notify.min_failures,
+            patience=seconds(notify.min_outage_duration),
             grace=seconds(job.grace),
             expected=seconds(job.expected),
             parents=tuple(job.parents),
@@ -179,14 +179,14 @@ class Week(Watched):
         self.log.channels[self.draw.choice(("ops", "team", "pager"))].failing.append(self._span(self._while()))
 
     def _reboot(self):
-        if not self._away and self.board is not None:
+        if not self._away and self.scheduler is not None:
             self._away["n2"] = self.nodes["n2"]
             self.cut_off("n2").running.clear()
             self._at(self._while(), self._boot)
 
     def _boot(self):
         node = self._away.pop("n2")
-        if self.board is None:
+        if self.scheduler is None:
             self.nodes["n2"] = node
         else:
             self.reconnect(node)
@@ -199,7 +199,7 @@ class Week(Watched):
         self.crash(self._while(10 * MINUTE))
 
     def crash(self, until=0):
-        if self.board is not None:
+        if self.scheduler is not None:
             super().crash()
             until = until or self.now + 2 * SECOND
             self.log.leaderless.append(self._span(until))
@@ -225,10 +225,10 @@ class Week(Watched):
             self.backfill(job.name, Backfill(self.now, "anna", fires[0] - 1, START, BackfillPolicy.ALL, 1, fires))
 
     def _pause(self):
-        if self.store.pause is None or not self.store.pause.holds:
+        if self.store.pause is None or not self.store.pause.is_active:
             until, name = self._while(), f"once{len(self._paces)}"
             self._paces[name] = MINUTE
-            fire = rfc3339((self.now // MINUTE + 2) * MINUTE)
+            fire = format_rfc3339((self.now // MINUTE + 2) * MINUTE)
             self._write(Job(name, schedule=f"@at {fire}", expected=HOUR, notify=self._draw_notify()))
             self.pause(on=True)
             self.log.pauses.append(self._span(until))
@@ -265,7 +265,7 @@ class Week(Watched):
         name, until = self.draw.choice(("team", "pager")), self._while(2 * DAY)
         if name in self.store.channels and not self.log.channels[name].urgent_jobs:
             channel = self.store.channels.pop(name)
-            if self.board is not None:
+            if self.scheduler is not None:
                 self.alerts.set_channel(name, None)
             self.log.channels[name].missing.append(self._span(until))
             self._at(until, partial(self.channel, name, **asdict(channel)))
@@ -273,9 +273,11 @@ class Week(Watched):
     # ---- The nodes.
 
     def _carry_out(self, step):
-        step.orders[:] = [one for one in step.orders if one.order.node in self.nodes]
+        step.dispatches[:] = [one for one in step.dispatches if one.order.node in self.nodes]
         step.kills[:] = [one for one in step.kills if one.key[3] in self.nodes]
-        new = [one.order.key for one in step.orders if one.order.key not in self.nodes[one.order.node].starts]
+        new = [
+            one.dispatch.key for one in step.dispatches if one.dispatch.key not in self.nodes[one.dispatch.node].starts
+        ]
         super()._carry_out(step)
         for key in new:
             pace, troubles = self._paces[key[0]], {how for until, how in self._troubles[key[0]] if until > self.now}
@@ -290,12 +292,14 @@ class Week(Watched):
             for key in [key for key, end in node.running.items() if end <= self.now]:
                 state = State.KILLED if key in node.killed else State.FAILED if key in self._causes else State.SUCCESS
                 end, code = node.running.pop(key), int(state is not State.SUCCESS)
-                node.ended[key] = Ended(key, state, node.starts[key], end, code, cause=self._causes.get(key, ""))
-                if self.board is not None:
-                    self.board.inbox.ended.append(node.ended[key])
-        if self.board is not None and self._away:
-            self.board.inbox.lost += [
-                (one.key, "n2 is gone") for one in self.board.runs.dispatched() if one.node in self._away
+                node.ended[key] = ExecutionEnded(
+                    key, state, node.starts[key], end, code, cause=self._causes.get(key, "")
+                )
+                if self.scheduler is not None:
+                    self.scheduler.inbox.ended.append(node.ended[key])
+        if self.scheduler is not None and self._away:
+            self.scheduler.inbox.lost += [
+                (one.key, "n2 is gone") for one in self.scheduler.runs.dispatched() if one.node in self._away
             ]
 
     # ---- The log.
@@ -317,11 +321,11 @@ class Week(Watched):
         )
 
     def _unsent(self):
-        silenced = self.alerts.agenda.holds_back
+        silenced = self.alerts.pending.is_silenced
         return {id: one for id, one in self.store.notifications.items() if not (one.ended or silenced(one, self.now))}
 
     def deliver(self):
-        while self.board is not None and (due := next(in_order(self._unsent(), self.now), None)):
+        while self.scheduler is not None and (due := next(due_in_send_order(self._unsent(), self.now), None)):
             id, notification = due
             receiver, now = self.log.channels[notification.channel], seconds(self.now)
             fails = any(start <= now < end for start, end in receiver.failing + receiver.missing)
@@ -333,7 +337,7 @@ class Week(Watched):
             if self._chance(0.2):
                 self.crash()
             else:
-                self.alerts.outbox.deliveries.append(Delivery(id, self.now, "it is broken" if fails else ""))
+                self.alerts.outbox.deliveries.append(DeliveryResult(id, self.now, "it is broken" if fails else ""))
                 self.settle()
 
     def _says(self, subject):
@@ -343,24 +347,24 @@ class Week(Watched):
             return {name: SimpleNamespace(value=value) for name, value in table.items()}
 
         mirror = SimpleNamespace(jobs=stored(self.store.jobs), states=stored(self.store.states), drains={})
-        facts = current(subject, mirror, (), ActiveSilences({}, self.now))
+        facts = current_facts(subject, mirror, (), ActiveSilences({}, self.now))
         subject = facts.subject
-        if subject.occasion is Occasion.CLOSED:
+        if subject.occasion is NotificationReason.CLOSED:
             return "closed"
-        if subject.ended and not facts.relapsed:
+        if subject.ended and not facts.is_broken_again:
             return "works" if subject.outage.recovery_due or subject.flapping else "failed and works"
-        if facts.relapsed:
+        if facts.is_broken_again:
             return "broken"
-        return "taken" if subject.occasion is Occasion.TAKEN else "flaps" if subject.flapping else "broken"
+        return "taken" if subject.occasion is NotificationReason.TAKEN else "flaps" if subject.flapping else "broken"
 
     def live(self):
         """Jump from event to event. After the week, the runs in flight get the time to end."""
-        while self.now < END or self.board is None or (self.board.runs.in_flight and self.now < END + DAY):
+        while self.now < END or self.scheduler is None or (self.scheduler.runs.in_flight and self.now < END + DAY):
             times = [self.now + HOUR, *(end for node in self.nodes.values() for end in node.running.values())]
             times += [time for time, _, _ in self._script[:1]]
-            if (board := self.board) is not None:
-                times += [board.wake_at(self.now) or inf, *(one.not_before for one in self._unsent().values())]
-                times += [self.now + TICK] if board.runs.in_flight or board.queue.by_job or self.unseen else []
+            if (scheduler := self.scheduler) is not None:
+                times += [scheduler.wake_at(self.now) or inf, *(one.not_before for one in self._unsent().values())]
+                times += [self.now + TICK] if scheduler.runs.in_flight or scheduler.queue.by_job or self.unseen else []
             self.now = max(min(times), self.now + SECOND // 100)
             self.settle()  # the leader looks at its clock every second
             while self._script and self._script[0][0] <= self.now:
@@ -369,7 +373,7 @@ class Week(Watched):
             self.settle()
             self.deliver()
         for run in self.store.runs.values():
-            for one in run.unpacked():
+            for one in run.unpack():
                 self._note(one)
         return self.log
 

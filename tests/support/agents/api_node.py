@@ -20,35 +20,35 @@ import uvloop
 from aiohttp import web
 
 from dkronpy.agent.features import FEATURE_KINDS, FEATURES
-from dkronpy.api.app import application
+from dkronpy.api.app import create_application
 from dkronpy.api.base.context import Services
-from dkronpy.api.base.job_json import JobJson
-from dkronpy.api.jobs.validation import checked_job
+from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Membership
-from dkronpy.core.model.job import JobState
+from dkronpy.cluster.replication.data_directory import Membership
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, Peer, PeerState
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.features.alerts.feature import AlertsFeature
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.dashboard.feature import DashboardFeature
 from dkronpy.features.drill.feature import DrillFeature
-from dkronpy.features.drill.model import Condition, Strike
+from dkronpy.features.drill.model import DrillServerStatus, FaultInjection
 from dkronpy.features.dsari.feature import DsariFeature
 from dkronpy.features.dsari.model import SourceReport
-from dkronpy.features.feature import Host
+from dkronpy.features.feature import FeatureHost
 from dkronpy.features.migration.feature import MigrationFeature
 from dkronpy.features.standby.feature import StandbyFeature
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.audit import Archive
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.store.contract import Delete, Operation, Put, Store
@@ -100,8 +100,8 @@ class FakeCluster:
     removed: list[str] = field(default_factory=list)
     dismissed: list[str] = field(default_factory=list)
     deaf: list[str] = field(default_factory=list)
-    conditions: dict[str, Condition] = field(default_factory=dict)
-    strikes: list[Strike] = field(default_factory=list)
+    conditions: dict[str, DrillServerStatus] = field(default_factory=dict)
+    strikes: list[FaultInjection] = field(default_factory=list)
 
     def members(self) -> Sequence[Member]:
         tags = {"dkron_server": "true", "server": "true", "role": "dkron", "region": "global", "node": self.name}
@@ -110,7 +110,7 @@ class FakeCluster:
     def leader(self) -> str | None:
         return self.leader_name
 
-    def leading(self) -> bool:
+    def is_leader(self) -> bool:
         return self.leader_name == self.name
 
     def peers(self) -> Sequence[Peer]:
@@ -125,10 +125,10 @@ class FakeCluster:
     def keyring(self) -> FakeKeyring | None:
         return self.keys
 
-    async def await_lockout(self) -> Sequence[str]:
+    async def wait_for_key_removal(self) -> Sequence[str]:
         return self.still_accepting
 
-    def stopping(self) -> bool:
+    def is_stopping(self) -> bool:
         return self.stops
 
     async def leave(self) -> None:
@@ -139,9 +139,9 @@ class FakeCluster:
             raise ConnectionError("no answer")
         self.dismissed.append(node.name)
 
-    async def ask(self, server: Member, strike: Strike | None) -> Condition:
+    async def ask(self, server: Member, strike: FaultInjection | None) -> DrillServerStatus:
         self.strikes += [] if strike is None else [strike]
-        return self.conditions.get(server.name, Condition(100))
+        return self.conditions.get(server.name, DrillServerStatus(100))
 
     async def refresh(self) -> str:
         return "" if self.leader_name else "no server leads"
@@ -156,7 +156,7 @@ class FakeMessenger:
 
     async def send(self, id: str, notification: Notification) -> None:
         if self.fault:
-            raise NotSent(self.fault)
+            raise DeliveryError(self.fault)
         self.sent.append(notification)
 
 
@@ -199,7 +199,7 @@ class ApiNode:
     async def grow(self, execution: Execution, offset: int, data: bytes) -> None:
         """Store a piece of an execution's output, as the leader does."""
         await self.history.write([], [OutputChunk(*execution.key, offset, data)])
-        self.catalog.feed.grew(execution.key)
+        self.catalog.feed.notify(execution.key)
 
     async def state(self, name: str, **changes: Any) -> None:
         old = self.mirror.states.get(name)
@@ -207,7 +207,7 @@ class ApiNode:
         await self.write(Put(self.keys.state(name), encode(state)))
 
     async def write(self, *operations: Operation) -> None:
-        await self.mirror.reached(await self.store.commit([], operations))
+        await self.mirror.wait_for_revision(await self.store.commit([], operations))
 
 
 @asynccontextmanager
@@ -238,7 +238,7 @@ async def api_node(
         return time.time_ns() if node.now is None else node.now
 
     write_hooks = [hooks for feature in classes for hooks in feature.write_hooks]
-    catalog = Catalog(kept, mirror, ended, now, Sealing(lambda: node.store_keys), archive, write_hooks)
+    catalog = Catalog(kept, mirror, ended, now, SecretCipher(lambda: node.store_keys), archive, write_hooks)
     services = Services(
         settings=lambda: node.settings,
         mirror=mirror,
@@ -281,7 +281,7 @@ async def api_node(
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
     await mirror.loaded.wait()
     api_hooks = [hooks for feature in built for hooks in feature.api_hooks]
-    node.app = application(services, JobJson(mirror, now), api_hooks, [feature.routes for feature in built])
+    node.app = create_application(services, JobJsonCache(mirror, now), api_hooks, [feature.routes for feature in built])
     try:
         yield node
     finally:
@@ -292,17 +292,17 @@ async def api_node(
         await kept.close()
 
 
-def _connect(node: ApiNode, host: Host) -> None:
+def _connect(node: ApiNode, host: FeatureHost) -> None:
     """Give the node the features' writers, and give the features the node's stand-ins for the outside."""
-    alerts, migration = host.feature(AlertsFeature), host.feature(MigrationFeature)
+    alerts, migration = host.get_feature(AlertsFeature), host.get_feature(MigrationFeature)
     node.channels, node.silences, node.alarms = alerts.channels, alerts.silences, alerts.alarms
-    node.moves, node.comparisons = migration.moves, migration.comparisons
-    node.pairings = host.feature(StandbyFeature).pairings
-    node.views = host.feature(DashboardFeature).views
+    node.moves, node.comparisons = migration.migrations, migration.comparisons
+    node.pairings = host.get_feature(StandbyFeature).pairings
+    node.views = host.get_feature(DashboardFeature).views
     alerts.messenger = node.messenger
-    migration.mover.refresh = node.cluster.refresh
-    host.feature(DsariFeature).sources = lambda: node.sources
-    host.feature(DrillFeature).drilled.ask = node.cluster.ask
+    migration.service.refresh = node.cluster.refresh
+    host.get_feature(DsariFeature).sources = lambda: node.sources
+    host.get_feature(DrillFeature).service.request_status = node.cluster.ask
 
 
 GROUP = 1_795_000_000_000_000_000
@@ -320,7 +320,7 @@ async def _serve(directory: Path, port: int, jobs: int) -> None:
                 "executor_config": {"command": "date"},
                 "tags": {"dkron_server": "true:1"},
             }
-            await node.catalog.jobs.put(checked_job(job, now=0), by="test")
+            await node.catalog.jobs.put(validate_job(job, now=0), by="test")
             run = Execution(f"job{number}", GROUP, 1, NODE, State.SUCCESS, started=GROUP, finished=GROUP + 1)
             if number % 2:
                 await node.finish(run, b"some output\n")

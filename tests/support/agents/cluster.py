@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.util.net.hosts import join_host_port
 from tests.support import forked
 from tests.support.faults.wall_clock import RIGHT, WallClock
@@ -372,7 +372,7 @@ class Cluster:
     def disagreements(self, since: int, until_: int, within: float = 240) -> list[str]:
         """Return the runs in [since, until) on which the history and the witness file differ. First waits until all
         runs have ended and late ones have had time to start."""
-        span = f"since={rfc3339(since * SECOND)}&until={rfc3339(until_ * SECOND - 1)}"
+        span = f"since={format_rfc3339(since * SECOND)}&until={format_rfc3339(until_ * SECOND - 1)}"
         deadline = time.monotonic() + within
         silent = "it returned none"
         while True:
@@ -380,9 +380,11 @@ class Cluster:
                 recorded = list(self.any().executions(span))
             except OSError as error:
                 recorded, silent = [], str(error)
-            ran = Counter((e["job_name"], e["id"]) for e in recorded if State(e["state"]).ran and e["started_at"])
+            ran = Counter(
+                (e["job_name"], e["id"]) for e in recorded if State(e["state"]).may_have_run and e["started_at"]
+            )
             witnessed = Counter((job, execution) for job, _, _, execution in self.lines(since, until_))
-            found = [f"{e['job_name']} {e['id']}: {e['state']}" for e in recorded if not State(e["state"]).final]
+            found = [f"{e['job_name']} {e['id']}: {e['state']}" for e in recorded if not State(e["state"]).is_final]
             found += [
                 f"{' '.join(key)}: {witnessed[key]} in the witness file, {ran[key]} in the history"
                 for key in sorted(witnessed.keys() | ran.keys())

@@ -9,13 +9,13 @@ from pathlib import Path
 
 from dkronpy.agent.agent import Agent
 from dkronpy.cluster.config import Settings
-from dkronpy.features.feature import Host
+from dkronpy.features.feature import FeatureHost
 
 
-def fake_host(**given) -> Host:
+def fake_host(**given) -> FeatureHost:
     """Return a host that has only the given parts. The others are None."""
-    absent = {field.name: None for field in dataclasses.fields(Host) if field.name != "features"}
-    return Host(**absent | {"checks": health_checks(), "held": lambda: False} | given)
+    absent = {field.name: None for field in dataclasses.fields(FeatureHost) if field.name != "features"}
+    return FeatureHost(**absent | {"checks": health_checks(), "held": lambda: False} | given)
 
 
 @functools.cache
@@ -23,4 +23,4 @@ def health_checks():
     """Return the checks of a server that is never started."""
     with tempfile.TemporaryDirectory() as folder:
         settings = Settings(server=True, node_name="s1", data_dir=Path(folder))
-        return Agent(settings, reload=None, hung_up=None, session=None)._diagnostics.checks
+        return Agent(settings, reload=None, had_sighup=None, session=None)._diagnostics.checks

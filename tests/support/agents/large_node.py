@@ -20,8 +20,8 @@ import msgspec
 import uvloop
 from aiohttp import web
 
-from dkronpy.api.jobs.validation import checked_job
-from dkronpy.core.model.job import JobState, JobStatus
+from dkronpy.api.jobs.validation import validate_job
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
 from dkronpy.storage.catalog.keys import encode
@@ -83,7 +83,7 @@ async def _define(node: ApiNode, count: int) -> None:
                 "executor_config": {"command": "date"},
                 "tags": {"server": "true:1"},
             }
-            job = msgspec.structs.replace(checked_job(spec, now=since), since=since, created=since)
+            job = msgspec.structs.replace(validate_job(spec, now=since), since=since, created=since)
             status = JobStatus.FAILED if number % 20 == 19 else JobStatus.SUCCESS
             state = JobState(adopted=since, success_count=95, error_count=5, last_success=since, status=status)
             written += [Put(node.keys.job(job.name), encode(job)), Put(node.keys.state(job.name), encode(state))]
@@ -121,8 +121,8 @@ def _run(job: str, group: int, state: State) -> Execution:
     if state is State.SKIPPED:
         return Execution(job, group, 0, "", state, "overlap", fire=group, decided=group)
     started = group + 20_000_000
-    finished = None if not state.final else started + 800_000_000 + group % 700_000_000
-    code = None if not state.final else int(state is not State.SUCCESS)
+    finished = None if not state.is_final else started + 800_000_000 + group % 700_000_000
+    code = None if not state.is_final else int(state is not State.SUCCESS)
     return Execution(
         job, group, 1, NODE, state, trigger=Trigger.SCHEDULE, fire=group, decided=group + 2_000_000, started=started,
         finished=finished, exit_code=code, epoch=1, output_size=0,

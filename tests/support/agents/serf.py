@@ -11,9 +11,9 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
-from dkronpy.cluster.gossip.profile import LOCAL, Profile
+from dkronpy.cluster.gossip.profile import LOCAL, GossipProfile
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.support.processes import HOST, free_port
 from tests.support.waiting import eventually
@@ -24,7 +24,7 @@ class SerfAgent:
     """A process of `serf agent`."""
 
     name: str
-    address: Address
+    address: GossipAddress
     rpc: str
     process: subprocess.Popen[bytes]
     log: Path
@@ -77,7 +77,7 @@ def serf_agent(directory: Path, name: str, *options: str) -> Generator[SerfAgent
             assert process.poll() is None, log.read_text()
             assert time.monotonic() < until, log.read_text()
             time.sleep(0.02)
-        yield SerfAgent(name, Address(HOST, port), rpc, process, log)
+        yield SerfAgent(name, GossipAddress(HOST, port), rpc, process, log)
     finally:
         process.kill()
         process.wait()
@@ -93,7 +93,7 @@ class OurNode:
     changes: list[int]
 
     @property
-    def address(self) -> Address:
+    def address(self) -> GossipAddress:
         return self.gossip.address
 
     def members(self) -> dict[str, Member]:
@@ -119,9 +119,9 @@ async def our_node(
     directory: Path,
     name: str,
     *,
-    address: Address = Address(HOST, 0),  # noqa: B008
+    address: GossipAddress = GossipAddress(HOST, 0),  # noqa: B008
     tags: Mapping[str, str] | None = None,
-    profile: Profile = LOCAL,
+    profile: GossipProfile = LOCAL,
     key: bytes | None = None,
 ) -> AsyncGenerator[OurNode]:
     """Start a node, which vanishes at the end if it is still running. An error that ended the node is raised."""

@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.support.agents.cluster import ClusterNode
 from tests.support.processes import SECOND
 from tests.support.waiting import until
@@ -82,7 +82,7 @@ def _history(example: Example, nodes: list[str]) -> list[dict[str, Any]]:
         records.append(
             {
                 "group": due, "node_name": node, "state": "failed" if failed else "success", "exit_code": int(failed),
-                "started_at": rfc3339(began), "finished_at": rfc3339(ended),
+                "started_at": format_rfc3339(began), "finished_at": format_rfc3339(ended),
                 "output": "started\nerror: connection timed out\n" if failed else output,
             }
         )  # fmt: skip

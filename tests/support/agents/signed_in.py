@@ -9,11 +9,11 @@ from typing import Any
 from aiohttp.client import _RequestContextManager
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from tests.support.agents.api_node import ApiNode
 
 ADMIN = "the-token-of-the-token-file"
-TOKENS = (Token(Scope.WRITE, "root", hashlib.sha256(ADMIN.encode()).digest()),)
+TOKENS = (FileToken(TokenScope.WRITE, "root", hashlib.sha256(ADMIN.encode()).digest()),)
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector, web
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 
 _PATH: Final = re.compile(
     r"/apis?/[\w./]*?v1(?:/namespaces/(?P<namespace>[^/]+)(?=/))?/(?P<kind>\w+)(?:/(?P<name>[^/]+))?(?:/(?P<part>\w+))?"
@@ -210,7 +210,7 @@ def _refused(status: int, reason: str, message: str) -> web.Response:
 
 
 def _now() -> str:
-    return rfc3339(time.time_ns() // 10**9 * 10**9)
+    return format_rfc3339(time.time_ns() // 10**9 * 10**9)
 
 
 async def main(options: dict[str, str]) -> None:

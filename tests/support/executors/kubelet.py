@@ -18,7 +18,7 @@ from urllib.error import HTTPError
 
 from aiohttp import web
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from tests.support.executors.kubernetes import NAMESPACE, Kubernetes
 from tests.support.processes import HOST, free_port
 
@@ -51,7 +51,7 @@ class Container:
         self.process = await asyncio.create_subprocess_exec(
             *command, env=env, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, start_new_session=True
         )
-        self.state = {"running": {"startedAt": rfc3339(time.time_ns() // 10**9 * 10**9)}}
+        self.state = {"running": {"startedAt": format_rfc3339(time.time_ns() // 10**9 * 10**9)}}
         self.started.set()
         assert self.process.stdout
         async for line in self.process.stdout:
@@ -60,7 +60,7 @@ class Container:
                 self.grown.notify_all()
         code = await self.process.wait()
         code = 128 - code if code < 0 else code
-        end = rfc3339(time.time_ns() // 10**9 * 10**9)
+        end = format_rfc3339(time.time_ns() // 10**9 * 10**9)
         async with self.grown:
             self.state = {
                 "terminated": {"exitCode": code, "reason": "Error" if code else "Completed", "finishedAt": end}
@@ -312,4 +312,4 @@ def _expanded(text: str, env: dict[str, str]) -> str:
 
 def _fixed(ns: int) -> str:
     """Return a time with all nine decimals, as nodes write it."""
-    return f"{rfc3339(ns // 10**9 * 10**9)[:-1]}.{ns % 10**9:09}Z"
+    return f"{format_rfc3339(ns // 10**9 * 10**9)[:-1]}.{ns % 10**9:09}Z"

@@ -11,7 +11,7 @@ from contextlib import aclosing
 from pathlib import Path
 
 from dkronpy.cli.main import main
-from dkronpy.storage.store.contract import Event, Guard, Operation
+from dkronpy.storage.store.contract import Guard, Operation, StoreEvent
 from dkronpy.storage.store.etcd.store import EtcdStore
 
 
@@ -28,7 +28,7 @@ def cancel(file: Path) -> None:
             strike("lease")
         return await commit(self, guards, operations)
 
-    async def watched(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
+    async def watched(self: EtcdStore, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         async with aclosing(watch(self, prefix, revision)) as batches:
             async for batch in batches:
                 strike("watch")

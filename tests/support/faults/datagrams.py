@@ -4,25 +4,25 @@ from __future__ import annotations
 
 import random
 
-from dkronpy.cluster.gossip.codec.framing import PushPull, compressed, make_compound, make_packet, make_stream
+from dkronpy.cluster.gossip.codec.framing import PushPull, compress_message, make_compound, make_packet, make_stream
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
     Alive,
     Dead,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     IndirectPing,
     Nack,
-    Ping,
     PushPullNode,
     Suspect,
-    User,
+    UserMessage,
     encode_message,
 )
 from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     LeaveIntent,
-    Query,
-    Response,
+    SerfQuery,
+    SerfResponse,
     SerfState,
     UserEvent,
     encode_relay,
@@ -31,29 +31,35 @@ from dkronpy.cluster.gossip.codec.serf_messages import (
 
 _NODES = [PushPullNode(f"n{i}", b"\x7f\0\0\1", 8946, b"\xff\x80", i, i % 4, b"\1\5\2\2\5\4") for i in range(3)]
 _SINGLE = [
-    encode_message(Ping(7, "n1", b"\x7f\0\0\1", 8946, "n2")),
+    encode_message(GossipPing(7, "n1", b"\x7f\0\0\1", 8946, "n2")),
     encode_message(IndirectPing(1, b"\x7f\0\0\1", 1, "n1", True, b"\x7f\0\0\1", 2, "n2")),
-    encode_message(Ack(7, b"\x01\x84")),
+    encode_message(GossipAck(7, b"\x01\x84")),
     encode_message(Nack(7)),
     encode_message(Suspect(7, "n1", "n2")),
     encode_message(Alive(7, "n1", b"\x7f\0\0\1", 8946, b"\xff\x81\xa1a\xa1b", b"\1\5\2\2\5\4")),
     encode_message(Dead(7, "n1", "n2")),
-    encode_message(User(encode_serf(UserEvent(1, "e", b"p")))),
-    encode_message(User(encode_serf(Query(1, 2, b"\x7f\0\0\1", 3, "n", (b"\0\x91\xa1n", b"\1\x81"), 1, 1, 5, "q")))),
-    encode_message(User(encode_serf(LeaveIntent(9, "n1")))),
-    encode_message(User(encode_serf(JoinIntent(9, "n1")))),
-    encode_message(User(encode_serf(Query(2, 3, b"\x7f\0\0\1", 3, "n", (), 1, 3, 5, "_serf_conflict", b"n1")))),
-    encode_message(User(encode_serf(Query(3, 4, b"\x7f\0\0\1", 3, "n", (), 1, 3, 5, "_serf_list-keys")))),
-    encode_message(User(encode_relay(Address("127.0.0.1", 9), "n", encode_serf(Response(1, 2, "n1"))))),
-    encode_message(User(encode_serf(Response(1, 2, "n1", 1, b"x")))),
+    encode_message(UserMessage(encode_serf(UserEvent(1, "e", b"p")))),
+    encode_message(
+        UserMessage(encode_serf(SerfQuery(1, 2, b"\x7f\0\0\1", 3, "n", (b"\0\x91\xa1n", b"\1\x81"), 1, 1, 5, "q")))
+    ),
+    encode_message(UserMessage(encode_serf(LeaveIntent(9, "n1")))),
+    encode_message(UserMessage(encode_serf(JoinIntent(9, "n1")))),
+    encode_message(
+        UserMessage(encode_serf(SerfQuery(2, 3, b"\x7f\0\0\1", 3, "n", (), 1, 3, 5, "_serf_conflict", b"n1")))
+    ),
+    encode_message(UserMessage(encode_serf(SerfQuery(3, 4, b"\x7f\0\0\1", 3, "n", (), 1, 3, 5, "_serf_list-keys")))),
+    encode_message(
+        UserMessage(encode_relay(GossipAddress("127.0.0.1", 9), "n", encode_serf(SerfResponse(1, 2, "n1"))))
+    ),
+    encode_message(UserMessage(encode_serf(SerfResponse(1, 2, "n1", 1, b"x")))),
     encode_serf(SerfState(1, {"n1": 2}, ("n2",), 3, (), 4)),
 ]
 CORPUS = [
     *_SINGLE,
     make_compound(_SINGLE),
-    compressed(make_compound(_SINGLE)),
+    compress_message(make_compound(_SINGLE)),
     make_packet(_SINGLE[:3], crc=True),
-    *(make_stream(message) for message in (PushPull(_NODES, _SINGLE[-1], True), User(b"xyz"))),
+    *(make_stream(message) for message in (PushPull(_NODES, _SINGLE[-1], True), UserMessage(b"xyz"))),
 ]
 """The messages that mutations start from."""
 

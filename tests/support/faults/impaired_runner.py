@@ -49,7 +49,7 @@ def bugs() -> None:
 
     fail_at(executions, "parse", "fail-reading", lambda _executor, config: config["command"])
     fail_at(shell, "arguments", "fail-starting", lambda config, _order: config.argv[-1])
-    fail_at(executions.Executions, "exited", "fail-ending", lambda _self, run, _exited: run.output.end.decode())
+    fail_at(executions.ExecutionManager, "exited", "fail-ending", lambda _self, run, _exited: run.output.tail.decode())
 
 
 def refuse(numbers: list[int]) -> None:

@@ -12,14 +12,14 @@ from typing import Final
 from dkronpy.agent import status
 from dkronpy.cli.main import main
 from dkronpy.cluster.leader import leader
-from dkronpy.core.planner.board import Board
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
 from dkronpy.features.alerts.routing import alarms as alarm_rounds
 from dkronpy.features.alerts.watchdog import (
     alarms,
     cluster_faults,
+    health_poller,
     heartbeat,
-    inquiry,
     node_faults,
     overdue_fires,
     standstill,
@@ -32,22 +32,31 @@ from tests.support.faults.held_back import hold_back
 LASTING: Final = 10.0
 """Seconds after which a standstill is reported. A change of leader takes less, too."""
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
-    alarms: {"OVER": 2.0},
-    cluster_faults: {"LASTING": 3.0, "HISTORY_AWAY": 3.0},
-    heartbeat: {"HEARTBEAT_INTERVAL": 0.5, "SOON": 0.1},
-    standby_health: {"LASTING": 3.0},
-    inquiry: {"ROUND": 1.0, "TRIES": 30},  # gossip must notice a dead node first
-    monitored: {"ROLL_CALL": 1.0},
-    node_faults: {"CAUSE_KNOWN": 3.0},
-    overdue_fires: {"LATE": 5_000_000_000},
-    alarm_rounds: {"REBOOT": 0},
-    status: {"DISK_INTERVAL": 0.5},
-    standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
+    alarms: {"RESOLVE_DELAY_SECONDS": 2.0},
+    cluster_faults: {"ALARM_DELAY_SECONDS": 3.0, "HISTORY_ALARM_DELAY_SECONDS": 3.0},
+    heartbeat: {"HEARTBEAT_INTERVAL_SECONDS": 0.5, "IDLE_POLL_INTERVAL_SECONDS": 0.1},
+    standby_health: {"ALARM_DELAY_SECONDS": 3.0},
+    health_poller: {
+        "POLL_INTERVAL_SECONDS": 1.0,
+        "UNREACHABLE_AFTER_FAILURES": 30,
+    },  # gossip must notice a dead node first
+    monitored: {"MEMBER_CHECK_INTERVAL_SECONDS": 1.0},
+    node_faults: {"CAUSE_WAIT_SECONDS": 3.0},
+    overdue_fires: {"MAX_DECISION_DELAY_NS": 5_000_000_000},
+    alarm_rounds: {"REBOOT_GRACE_NS": 0},
+    status: {"DISK_CHECK_INTERVAL_SECONDS": 0.5},
+    standstill: {
+        "REPORT_DELAY_SECONDS": LASTING,
+        "OBJECTION_WAIT_SECONDS": 5.0,
+        "BACKUP_SENDER_DELAY_SECONDS": 60.0,
+        "RETRY_INTERVAL_SECONDS": 2.0,
+        "RESOLVE_DELAY_SECONDS": 2.0,
+    },
     watchdog: {
-        "INTERVAL": 0.5,
-        "IDLE": 3.0,
-        "CALLED": 15.0,
-        "LATE": 5_000_000_000,
+        "CHECK_INTERVAL_SECONDS": 0.5,
+        "LEADER_IDLE_SECONDS": 3.0,
+        "ISOLATION_EXPIRY_SECONDS": 15.0,
+        "MAX_DECISION_DELAY_NS": 5_000_000_000,
     },
 }
 
@@ -60,8 +69,8 @@ def hurry(file: Path) -> None:
     hold_back(file.with_suffix(".deaf"))
     plan = leader.plan
 
-    def planned(board: Board, now: int, most: int) -> Step | None:
-        return None if file.exists() else plan(board, now, most)
+    def planned(scheduler: SchedulerState, now: int, most: int) -> Step | None:
+        return None if file.exists() else plan(scheduler, now, most)
 
     leader.plan = planned
 

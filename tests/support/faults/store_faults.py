@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar
 
 import pytest
 
-from dkronpy.storage.store.contract import Compacted, Guard, OutcomeUnknown, Put, Unavailable
+from dkronpy.storage.store.contract import CompactedError, Guard, OutcomeUnknownError, Put, StoreUnavailableError
 from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
-    from dkronpy.storage.store.contract import Event, Store
+    from dkronpy.storage.store.contract import Store, StoreEvent
 
 WITHIN: Final = 60.0
 """Seconds that a test waits for anything. This allows for a machine that stalls now and then."""
@@ -39,7 +39,7 @@ async def answered(ask: Callable[[], Awaitable[T]]) -> T:
     while True:
         try:
             return await ask()
-        except (Unavailable, OutcomeUnknown):
+        except (StoreUnavailableError, OutcomeUnknownError):
             if asyncio.get_running_loop().time() > deadline:
                 raise
             await asyncio.sleep(0.05)
@@ -51,7 +51,7 @@ async def soon(store: Store, key: str = "works") -> int:
         while True:
             try:
                 return await store.commit([], [Put(key, b"")])
-            except (Unavailable, OutcomeUnknown):
+            except (StoreUnavailableError, OutcomeUnknownError):
                 await asyncio.sleep(0.05)
 
 
@@ -98,10 +98,10 @@ class Writers:
             key = f"w/{number}/{step:06}"
             try:
                 self.answered[key] = await self._store.commit([Guard(key, 0)], [Put(key, b"1"), Put(f"{key}+", b"2")])
-            except Unavailable:
+            except StoreUnavailableError:
                 self.rejected.add(key)
                 await asyncio.sleep(0.02)
-            except OutcomeUnknown:
+            except OutcomeUnknownError:
                 self.unknown.add(key)
             except asyncio.CancelledError:
                 self.unknown.add(key)
@@ -128,7 +128,7 @@ class Follower:
     """A watch of all keys after revision `start`, and its events."""
 
     def __init__(self, store: Store, start: int) -> None:
-        self.events: list[Event] = []
+        self.events: list[StoreEvent] = []
         self.start = start
         self.task = asyncio.create_task(self._follow(store))
 
@@ -152,13 +152,13 @@ class Follower:
 
     async def compacted(self) -> None:
         """Wait until it ends with Compacted."""
-        with pytest.raises(Compacted):
+        with pytest.raises(CompactedError):
             await asyncio.wait_for(self.task, WITHIN)
 
     async def check(self, other: Store) -> None:
         """Check that it reports exactly the same events as a new watch over another connection."""
         end = await soon(other, "end")
-        events: list[Event] = []
+        events: list[StoreEvent] = []
         watch = other.watch("", self.start)
         assert isinstance(watch, AsyncGenerator)
         async with asyncio.timeout(WITHIN), aclosing(watch):

@@ -8,23 +8,24 @@ from msgspec.structs import replace
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.values.fields import validated
+from dkronpy.core.values.fields import parse_document
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.messages.facts import Facts
-from dkronpy.features.alerts.messages.gathering import Gatherer
-from dkronpy.features.alerts.messages.message import Message, as_text
+from dkronpy.features.alerts.messages.facts import MessageFacts
+from dkronpy.features.alerts.messages.gathering import FactGatherer
+from dkronpy.features.alerts.messages.message import AlertMessage, as_text
 from dkronpy.features.alerts.messages.messenger import Messenger
-from dkronpy.features.alerts.messages.writing import write
+from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
-from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writers.secrets import Unusable
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 from tests.support.agents.host import health_checks
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
@@ -49,37 +50,37 @@ class World:
         self.edits: dict[str, list[Edit]] = {}
         self.channels: dict[str, Channel] = {}
         self.now = NOW
-        self._gatherer = Gatherer(
+        self._gatherer = FactGatherer(
             self.mirror,
             self.history,
             members=lambda: [*self.members.values()],
             edits=lambda job: self.edits_of(job),
-            take_path=lambda job, since, channel: self.take_path(job, since, channel),
+            acknowledge_path=lambda job, since, channel: self.take_path(job, since, channel),
             checks=health_checks(),
         )
         self.messenger = Messenger(
             lambda: self.settings, self._gatherer, self.mirror.table(CHANNELS), self._channel, lambda: self.now
         )
 
-    async def facts(self, about: Notification, url: str = "", *, separate: bool = False) -> Facts:
+    async def facts(self, about: Notification, url: str = "", *, separate: bool = False) -> MessageFacts:
         return await self._gatherer.gather(about, self.now, url, separate=separate)
 
     async def take_path(self, job: str, since: int, channel: str) -> str:
         return f"/take/{job}.{since}.{channel}"
 
-    def state(self, subject: Subject, flapping: Flapping | None = None, **changes: Any) -> None:
+    def state(self, subject: NotificationSubject, flapping: Flapping | None = None, **changes: Any) -> None:
         """Let the job's state have the subject's outage, with changes."""
         state = JobState(outage=replace(subject.outage, **changes), flapping=flapping)
         self.mirror.states[subject.name] = Versioned(state, 1)
         (self.mirror.outages.discard if state.outage.ended else self.mirror.outages.add)(subject.name)
 
-    async def message(self, *subjects: Subject, url: str = URL, **fields: Any) -> Message:
-        return write(await self.facts(notification(*subjects, **fields), url))
+    async def message(self, *subjects: NotificationSubject, url: str = URL, **fields: Any) -> AlertMessage:
+        return write_message(await self.facts(notification(*subjects, **fields), url))
 
-    async def title(self, *subjects: Subject, **fields: Any) -> str:
+    async def title(self, *subjects: NotificationSubject, **fields: Any) -> str:
         return (await self.message(*subjects, **fields)).title
 
-    async def text(self, *subjects: Subject, **fields: Any) -> str:
+    async def text(self, *subjects: NotificationSubject, **fields: Any) -> str:
         return as_text(await self.message(*subjects, **fields))
 
     def node(self, name: str, *, alive: bool, **tags: str) -> None:
@@ -90,11 +91,11 @@ class World:
 
     def _channel(self, name: str) -> Channel:
         if name not in self.channels:
-            raise Unusable(f"there is no channel {name!r}")
+            raise UnusableRecordError(f"there is no channel {name!r}")
         return self.channels[name]
 
     def channel(self, name: str, **fields: Any) -> None:
-        self.channels[name] = validated(Channel, fields)
+        self.channels[name] = parse_document(Channel, fields)
         self.mirror.table(CHANNELS)[name] = Versioned(ChannelRecord(self.channels[name]), 1)
 
     def job(self, name: str, **fields: Any) -> Job:
@@ -126,12 +127,12 @@ class World:
         return execution
 
 
-def failed(name: str, **fields: Any) -> Subject:
+def failed(name: str, **fields: Any) -> NotificationSubject:
     """Return a subject: the run of half past two has failed, unless `fields` of it or its outage say otherwise."""
-    told = {name: fields.pop(name) for name in Subject.__struct_fields__ if name in fields}
-    outage = {"problem": Problem.FAILED, "since": DUE + 72 * SECOND, "due": NOW, "group": DUE, "last": DUE}
-    return Subject(name, Outage(**{**outage, **fields}), **told)
+    told = {name: fields.pop(name) for name in NotificationSubject.__struct_fields__ if name in fields}
+    outage = {"problem": OutageKind.FAILED, "since": DUE + 72 * SECOND, "due": NOW, "group": DUE, "last": DUE}
+    return NotificationSubject(name, Outage(**{**outage, **fields}), **told)
 
 
-def notification(*subjects: Subject, **fields: Any) -> Notification:
+def notification(*subjects: NotificationSubject, **fields: Any) -> Notification:
     return Notification(**{"channel": "ops", "made": NOW, "subjects": subjects, **fields})

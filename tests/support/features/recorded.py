@@ -10,14 +10,14 @@ from collections.abc import Iterable, Iterator
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry, RetryTarget
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.values.units import SECOND
-from dkronpy.storage.backup.file import FORMAT, Header, Line, Run, Value
+from dkronpy.storage.backup.file import FORMAT_VERSION, BackupExecution, BackupHeader, BackupLine, BackupValue
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.history.contract import Retention
-from dkronpy.storage.history.rules import excess, merged, newest_first
+from dkronpy.storage.history.contract import RetentionPolicy
+from dkronpy.storage.history.rules import merge_records, newest_first, select_for_deletion
 from tests.simulation.world import World
 
 START = 1_800_000_000 * SECOND
@@ -36,7 +36,7 @@ def random_job(name: str, rng: random.Random) -> Job:
         shadow=rng.random() < 0.05,
         tags=rng.choice([{}, {"node": "n1"}, {"node": "n2"}]),
         retries=rng.choice([0, 0, 2]),
-        retry=Retry(on=rng.choice(list(RetryTarget))),
+        retry=RetryPolicy(on=rng.choice(list(RetryTarget))),
         concurrency=rng.choice(list(Concurrency)),
         catchup=Catchup(rng.choice([5, 60]) * SECOND, rng.choice(list(CatchupPolicy))),
         queue_limit=rng.choice([2, 5]),
@@ -64,7 +64,7 @@ def eventful(seed: int, events: int = 40) -> World:
         _event(world, rng, rng.choice(names))
         world.faults = rng.random() < 0.2
         world.advance(rng.randrange(1, 10) * SECOND, tick=SECOND // 2)
-        if world.board is None:
+        if world.scheduler is None:
             world.take_lead()
     return world
 
@@ -102,7 +102,7 @@ def _event(world: World, rng: random.Random, name: str) -> None:
             return
 
 
-def backup_of(world: World) -> Iterator[Line]:
+def backup_of(world: World) -> Iterator[BackupLine]:
     """Yield the lines of a backup of the cluster."""
     keys, store = Keys("", FEATURE_KINDS), world.store
     values: dict[str, object] = {keys.cursor(): store.cursor, keys.pause(): store.pause}
@@ -112,24 +112,26 @@ def backup_of(world: World) -> Iterator[Line]:
     values |= {keys.run(*key): record for key, record in store.runs.items()}
     values |= {keys.calendar(name): record for name, record in store.calendars.items()}
     values |= {keys.concurrency_group(name): ConcurrencyGroup(places) for name, places in store.limits.items()}
-    yield Header(FORMAT, "0.2.0", "2027-01-15T09:00:00Z", "embedded", "dkron", 1)
-    yield from (Value(key.removeprefix(keys.root), encode(value)) for key, value in values.items() if value is not None)
-    yield from map(Run, sorted(world.history.values(), key=newest_first))
+    yield BackupHeader(FORMAT_VERSION, "0.2.0", "2027-01-15T09:00:00Z", "embedded", "dkron", 1)
+    yield from (
+        BackupValue(key.removeprefix(keys.root), encode(value)) for key, value in values.items() if value is not None
+    )
+    yield from map(BackupExecution, sorted(world.history.values(), key=newest_first))
 
 
-def pruned(lines: Iterable[Line], retention: Retention, now: int) -> Iterator[Line]:
+def pruned(lines: Iterable[BackupLine], retention: RetentionPolicy, now: int) -> Iterator[BackupLine]:
     """Yield a backup as it is once the history has applied these limits."""
     by_job: defaultdict[str, list[Execution]] = defaultdict(list)
     for line in lines:
-        if isinstance(line, Run):
+        if isinstance(line, BackupExecution):
             by_job[line.execution.job].insert(0, line.execution)
         else:
             yield line
     kept: list[Execution] = []
     for records in by_job.values():
-        gone = {each.key for each in excess(records, retention, now=now)}
+        gone = {each.key for each in select_for_deletion(records, retention, now=now)}
         single = [each.key for each in records if not each.attempt][-retention.count :]
         for record in (each for each in records if each.key not in gone):
-            both = merged(kept[-1], record) if kept and not record.attempt and record.key not in single else None
+            both = merge_records(kept[-1], record) if kept and not record.attempt and record.key not in single else None
             kept[len(kept) - (both is not None) :] = [both or record]
-    yield from map(Run, sorted(kept, key=newest_first))
+    yield from map(BackupExecution, sorted(kept, key=newest_first))

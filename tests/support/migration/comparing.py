@@ -12,11 +12,11 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.compare.assessing import Assessment, assess
-from dkronpy.features.migration.compare.folding import admit, fold, fold_results, resumes_at
-from dkronpy.features.migration.compare.terms import OwnFire, Terms
+from dkronpy.features.migration.compare.assessment import Assessment, assess
+from dkronpy.features.migration.compare.merging import accept_observation, merge_observation, merge_results, resumes_at
+from dkronpy.features.migration.compare.rules import MatchRules, OwnFire
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import Counterpart, Move, Observation, OldRun, OldScheduler
+from dkronpy.features.migration.model.migration import Counterpart, Migration, Observation, OldRun, OldScheduler
 
 MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
@@ -30,7 +30,7 @@ class TwoSides:
     """`own` has the fires here that are not plain shadows on `nodes`. `results` has those of the runs here."""
 
     job: Job
-    move: Move
+    move: Migration
     record: ComparisonRecord
     nodes: tuple[str, ...] = ("a",)
     own: dict[int, OwnFire] = field(default_factory=dict)
@@ -43,7 +43,7 @@ class TwoSides:
 
     def fires(self, span: int) -> list[int]:
         """Return the job's fires in the first `span` of the comparison."""
-        return list(Terms(self.job, self.move).times(self.start, self.start + span))
+        return list(MatchRules(self.job, self.move).fire_times(self.start, self.start + span))
 
     def old_times(self, schedule: str, span: int, timezone: str = "UTC") -> list[int]:
         """Return the fires of another schedule."""
@@ -56,18 +56,18 @@ class TwoSides:
         self, runs: Iterable[int | OldRun], span: int, *, after: int = 0, copied: bool = False, **fields: Any
     ) -> None:
         """Observe the time from `after` to `span`, from the start. A number stands for a run a second after it."""
-        node = fields.setdefault("node", "a" if self.move.counterpart.per_machine else "")
+        node = fields.setdefault("node", "a" if self.move.counterpart.is_per_machine else "")
         since, until = self.start + after, self.start + span
         every = [run if isinstance(run, OldRun) else OldRun(run + SECOND, node) for run in runs]
         within = sorted((run for run in every if since < run.started <= until), key=lambda run: run.started)
         shown = [_as_of(run, until) for run in within]
         seen, self.now = Observation(self.job.name, since, until, tuple(shown), **fields), max(self.now, until)
-        if admit(self.record, seen, self.now, copied=copied):
-            terms = Terms(self.job, self.move)
-            times = terms.times(resumes_at(self.record, seen), until)
+        if accept_observation(self.record, seen, self.now, from_file=copied):
+            terms = MatchRules(self.job, self.move)
+            times = terms.fire_times(resumes_at(self.record, seen), until)
             fires = [self.own.get(at) or OwnFire(at, shadow=self.job.shadow, nodes=self.nodes) for at in times]
-            fold(self.record, terms, seen, fires, until)
-            fold_results(self.record, terms, seen, self.results)
+            merge_observation(self.record, terms, seen, fires, until)
+            merge_results(self.record, terms, seen, self.results)
         self.record = msgspec.json.decode(msgspec.json.encode(self.record), type=ComparisonRecord)
 
     def edit(self, at: int, **fields: Any) -> None:
@@ -85,7 +85,7 @@ class TwoSides:
         return {(mismatch.kind, mismatch.cause) for mismatch in self.assess().mismatches}
 
     def counts(self) -> dict[str, int]:
-        return msgspec.to_builtins(self.assess().tally)
+        return msgspec.to_builtins(self.assess().counts)
 
 
 def _as_of(run: OldRun, time: int) -> OldRun:
@@ -100,4 +100,4 @@ def two_sides(
     """Return a shadow whose counterpart has the schedule `old`, by default the same."""
     job = Job(**{"name": "job", "since": start, "schedule": schedule, "shadow": True, "timezone": "UTC", **fields})
     counterpart = Counterpart(OldScheduler(scheduler), "job", schedule=schedule if old is None else old)
-    return TwoSides(job, Move(counterpart, start), ComparisonRecord(start))
+    return TwoSides(job, Migration(counterpart, start), ComparisonRecord(start))

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.outside.cloud_api import Asked, CloudApi
 
@@ -27,7 +27,7 @@ class CronController:
         self.jobs: list[dict[str, Any]] = []
         self.cron_job: dict[str, Any] = {
             "kind": "CronJob",
-            "metadata": {"name": "report", "resourceVersion": "1", "creationTimestamp": rfc3339(now)},
+            "metadata": {"name": "report", "resourceVersion": "1", "creationTimestamp": format_rfc3339(now)},
             "spec": {"schedule": "* * * * *", "suspend": False, **spec},
             "status": {},
         }
@@ -63,7 +63,7 @@ class CronController:
     def _finish(self) -> None:
         for job in self.jobs:
             if not job["status"] and self.now >= job["ends"]:
-                done = {"type": "Complete", "status": "True", "lastTransitionTime": rfc3339(self.now)}
+                done = {"type": "Complete", "status": "True", "lastTransitionTime": format_rfc3339(self.now)}
                 job["status"] = {"conditions": [done]}
         ended = [job for job in self.jobs if job["status"]]
         for job in ended[: max(len(ended) - self.cron_job["spec"].get("successfulJobsHistoryLimit", 3), 0)]:
@@ -80,9 +80,9 @@ class CronController:
         self.started.append(fire)
         metadata = {
             "name": f"report-{fire // MINUTE}",
-            "creationTimestamp": rfc3339(self.now),
+            "creationTimestamp": format_rfc3339(self.now),
             "ownerReferences": [{"kind": "CronJob", "name": "report"}],
         }
         self.jobs.append({"metadata": metadata, "status": {}, "ends": self.now + self.duration * SECOND})
         if seen["metadata"]["resourceVersion"] == self.cron_job["metadata"]["resourceVersion"]:
-            self.change("status", {"lastScheduleTime": rfc3339(fire)})
+            self.change("status", {"lastScheduleTime": format_rfc3339(fire)})

@@ -7,7 +7,7 @@ from typing import Any
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.migration.model.move import CronKind, Subject
+from dkronpy.features.migration.model.migration import CronKind, MigratingJob
 from dkronpy.features.migration.sources.cron.driver import CronDriver
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 
@@ -21,11 +21,11 @@ def at(text: str) -> int:
 
 def subjects_of(
     text: str, since: int, path: str = APP, user: str = "", cron: CronKind = CronKind.VIXIE, **fields: Any
-) -> list[Subject]:
+) -> list[MigratingJob]:
     """Return the jobs of a crontab. Its lines name users, unless it has a `user`."""
     jobs = read_crontabs([Crontab(path or "standard input", text, not user, user, path, cron=cron)])
     return [
-        Subject(Job(job.name, metadata=job.document["metadata"], **fields), job.counterpart, since)
+        MigratingJob(Job(job.name, metadata=job.document["metadata"], **fields), job.counterpart, since)
         for job in jobs
         if job.counterpart is not None
     ]
@@ -42,7 +42,7 @@ class CronMachine:
         file.write_bytes(text.encode() if isinstance(text, str) else text)
         return file
 
-    def imported(self, text: str, since: str = "11:00:30", **fields: Any) -> list[Subject]:
+    def imported(self, text: str, since: str = "11:00:30", **fields: Any) -> list[MigratingJob]:
         """Write the crontab /etc/cron.d/app, and return its jobs."""
         self.app = self.write(APP, text)
         return subjects_of(text, at(since), **fields)

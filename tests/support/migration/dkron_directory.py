@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.migration.bolt_file import BoltFile
 
@@ -142,7 +142,7 @@ def execution_done(execution: Json) -> bytes:
 
 def finished(job: str, started: int, **others: object) -> Json:
     """Return an execution that started at this time (ns) and succeeded after a second."""
-    times = {"started_at": rfc3339(started), "finished_at": rfc3339(started + SECOND)}
+    times = {"started_at": format_rfc3339(started), "finished_at": format_rfc3339(started + SECOND)}
     return {"job_name": job, "node_name": "dkron1", "group": started, "attempt": 1, "success": True, **times, **others}
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from email.utils import formatdate
 from typing import Any, Final
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.outside.fake_api import Answer, FakeServer, Request
 
@@ -46,7 +46,7 @@ class OldDkron:
         self.jobs[name] = {"name": name, "displayname": "", "schedule": schedule, "executor": "shell", **fields}
         self.started[name], self._periods[name] = [], period * SECOND
         self._schedule(name)
-        self.jobs[name]["next"] = rfc3339(self._due.get(name, START))
+        self.jobs[name]["next"] = format_rfc3339(self._due.get(name, START))
         self._on("GET", f"/v1/jobs/{name}", lambda _: self._shown(name))
         self._on("GET", f"/v1/jobs/{name}/executions", lambda _: self.executions(name))
 
@@ -60,7 +60,7 @@ class OldDkron:
                     self.jobs[name].get("concurrency") == "forbid" and earlier + self.duration > fire
                 ):
                     self.started[name].append(fire)
-                    self.jobs[name]["next"] = rfc3339(self._due[name])
+                    self.jobs[name]["next"] = format_rfc3339(self._due[name])
 
     def executions(self, name: str) -> list[dict[str, Any]]:
         now = self.now - self.behind
@@ -71,8 +71,10 @@ class OldDkron:
                 "group": fire + 1000,
                 "attempt": 1,
                 "node_name": "old",
-                "started_at": rfc3339(fire + 2000),
-                "finished_at": rfc3339(fire + self.duration) if fire + self.duration <= now else "0001-01-01T00:00:00Z",
+                "started_at": format_rfc3339(fire + 2000),
+                "finished_at": format_rfc3339(fire + self.duration)
+                if fire + self.duration <= now
+                else "0001-01-01T00:00:00Z",
                 "success": self.succeeds and fire + self.duration <= now,
                 "output": "",
             }

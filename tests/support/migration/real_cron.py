@@ -25,7 +25,7 @@ from typing import NamedTuple
 
 import pytest
 
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from tests.support.faults.wall_clock import WallClock
@@ -70,7 +70,7 @@ class RealCron:
     """The machine's files are under `root`. The command `note NAME` appends to the ledger."""
 
     def __init__(self, root: Path, timezone: str) -> None:
-        self.root, self._zone = root, zone(timezone)
+        self.root, self._zone = root, get_zone(timezone)
         for folder in ("bin", "dev/shm", "etc/cron.d", "etc/pam.d", "run/slow", "var/log", "var/spool/cron/crontabs"):
             (root / folder).mkdir(parents=True)
         for name in ("passwd", "group", "hosts", "nsswitch.conf", "ld.so.cache"):

@@ -6,29 +6,29 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from dkronpy.features.migration.cutover import __main__, answers
-from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
+from dkronpy.features.migration.cutover import __main__, driver_calls
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.sources.contract import SchedulerDriver
 
 
-class ScriptedDriver(Driver):
+class ScriptedDriver(SchedulerDriver):
     """`crash` raises an error, `hang` starts a program that writes its id to the file `place` and never ends, and a
     number is that of the runs."""
 
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return [Observation(each.job.name, each.since, 10**18, _runs(each)) for each in subjects]
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         raise NotImplementedError
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return [Switched(each.job.name, absent=active) for each in subjects]
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        return [CutoverResult(each.job.name, absent=active) for each in subjects]
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return [Switched(each.job.name, cut=len(_runs(each)) + active) for each in subjects]
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        return [CutoverResult(each.job.name, cut=len(_runs(each)) + active) for each in subjects]
 
 
-def _runs(subject: Subject) -> tuple[OldRun, ...]:
+def _runs(subject: MigratingJob) -> tuple[OldRun, ...]:
     name = subject.counterpart.name
     if name == "crash":
         raise RuntimeError("a bug")
@@ -39,5 +39,5 @@ def _runs(subject: Subject) -> tuple[OldRun, ...]:
 
 
 if __name__ == "__main__":
-    answers.driver_of = lambda _: ScriptedDriver()
+    driver_calls.load_driver = lambda _: ScriptedDriver()
     __main__.main()

@@ -18,10 +18,10 @@ from unittest import mock
 import yaml
 
 import dkronpy
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import ExitCode
 from dkronpy.cli.commands import build_parser
-from dkronpy.cli.completion_scripts import grammar
-from dkronpy.cluster.config.settings import KEYS
+from dkronpy.cli.completion_scripts import walk_commands
+from dkronpy.cluster.config.settings import SETTING_KEYS
 from dkronpy.executors import found
 from dkronpy.plugins import packaged
 from dkronpy.plugins.found import BrokenError
@@ -100,15 +100,15 @@ def _api(document: dict[str, Any]) -> Iterator[str]:
 
 
 def _commands() -> Iterator[str]:
-    for node in grammar(build_parser()):
+    for node in walk_commands(build_parser()):
         command = " ".join(("dkron", *node.path))
         yield command
         yield from (f"{command} {name}" for option in node.options for name in option.names)
-    for key in KEYS.values():
+    for key in SETTING_KEYS.values():
         yield f"setting {key.name}"
         yield f"variable {key.variable}"
         yield f"dkron agent --{key.flag}"
-    yield from (f"exit code {code.value}: {code.name}" for code in Exit)
+    yield from (f"exit code {code.value}: {code.name}" for code in ExitCode)
 
 
 def _installation() -> Iterator[str]:
@@ -147,7 +147,9 @@ def _library(package: ModuleType) -> Iterator[str]:
         if inspect.isclass(thing):
             yield from _members(path, thing)
     for _, name, _ in pkgutil.iter_modules(package.__path__):
-        if not name.startswith("_") and not (package.__name__ == "dkronpy.executors" and name in found._OWN):
+        if not name.startswith("_") and not (
+            package.__name__ == "dkronpy.executors" and name in found._BUILT_IN_CLASSES
+        ):
             module = import_module(f"{package.__name__}.{name}")
             yield from (f"from {module.__name__} import {name}" for name in _public_names(module))
 

@@ -94,7 +94,7 @@ class Consul(StoreServer):
             return False
 
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> ConsulStore:
-        return ConsulStore(StoreAccess([address or self.address], timeout=timeout, patience=patience))
+        return ConsulStore(StoreAccess([address or self.address], timeout=timeout, resume_timeout=patience))
 
     def call(self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None) -> Any:
         """Call its API, in JSON. Raises OSError if it answers with an error."""
@@ -106,7 +106,7 @@ class Consul(StoreServer):
             return json.load(answer)
 
     def clear(self) -> None:
-        self.call("DELETE", f"kv/{consul_log.ROOT}?recurse")
+        self.call("DELETE", f"kv/{consul_log.ROOT_PREFIX}?recurse")
 
 
 class LowestConsul(Consul):

@@ -48,7 +48,9 @@ class DynamoDb(StoreServer):
 
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> DynamoDbStore:
         return DynamoDbStore(
-            StoreAccess([address or self.address], user=USER, password=PASSWORD, timeout=timeout, patience=patience)
+            StoreAccess(
+                [address or self.address], user=USER, password=PASSWORD, timeout=timeout, resume_timeout=patience
+            )
         )
 
     @property

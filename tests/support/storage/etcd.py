@@ -42,7 +42,7 @@ class Etcd(StoreServer):
             return False
 
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> EtcdStore:
-        return EtcdStore(StoreAccess([address or self.address], timeout=timeout, patience=patience))
+        return EtcdStore(StoreAccess([address or self.address], timeout=timeout, resume_timeout=patience))
 
     def call(self, method: str, *, headers: Mapping[str, str] | None = None, **body: Any) -> Any:
         """Call `method` of its API, in JSON."""

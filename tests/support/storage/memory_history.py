@@ -7,29 +7,36 @@ from datetime import date, timedelta
 from typing import TYPE_CHECKING
 
 from dkronpy.storage.history.contract import (
-    NONE_OWN,
+    NO_OVERRIDES,
+    AuditEventWithId,
     AuditLog,
     AuditQuery,
     DayCount,
-    Found,
+    ExecutionQuery,
+    ExecutionSlice,
     History,
     HistoryError,
     OutputLimit,
-    Query,
-    Retention,
-    Slice,
+    RetentionPolicy,
     StoredOutput,
     decode_cursor,
     encode_cursor,
 )
-from dkronpy.storage.history.rules import covers, deleted, excess, keeps, merged, outcome
+from dkronpy.storage.history.rules import (
+    covers,
+    day_contribution,
+    is_deleted_until,
+    merge_records,
+    select_for_deletion,
+    should_keep_stored,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from dkronpy.core.model.auth.activity import AuditEntry
+    from dkronpy.core.model.auth.audit import AuditEvent
     from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-    from dkronpy.core.model.runs.figures import JobFigures
+    from dkronpy.core.model.runs.statistics import JobStatistics
 
     Key = tuple[str, int, int, str]
 
@@ -39,13 +46,13 @@ class MemoryActs(AuditLog):
 
     def __init__(self) -> None:
         self.broken: HistoryError | None = None
-        self.held: dict[str, AuditEntry] = {}
+        self.held: dict[str, AuditEvent] = {}
 
-    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+    async def write(self, events: Mapping[str, AuditEvent]) -> None:
         self._check()
-        self.held.update(acts)
+        self.held.update(events)
 
-    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+    async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         self._check()
         return [(id, self.held[id]) for id in sorted(self.held, reverse=True) if query.matches(id, self.held[id])][
             :limit
@@ -67,7 +74,7 @@ class MemoryHistory(History):
 
     def __init__(self, *, output_limit: OutputLimit = lambda _: 256_000) -> None:
         self.broken: HistoryError | None = None
-        self.acts = MemoryActs()
+        self.audit_log = MemoryActs()
         self._output_limit = output_limit
         self._open = False
         self._executions: dict[Key, Execution] = {}
@@ -76,7 +83,7 @@ class MemoryHistory(History):
         self._replaced: set[Key] = set()
         """Outputs that only consist of the text that replaces them."""
         self._days: Counter[tuple[str, str]] = Counter()
-        self._figures: dict[str, JobFigures] = {}
+        self._figures: dict[str, JobStatistics] = {}
         self._merge_limits: dict[str, int] = {}
         """Each job's merge limit: the newest group up to which fires that did not run are merged."""
 
@@ -115,11 +122,11 @@ class MemoryHistory(History):
         self._check()
         return self._executions.get((job, group, attempt, node))
 
-    async def find(self, external_id: str) -> list[Execution]:
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
         self._check()
         return sorted((e for e in self._executions.values() if external_id and e.reported == external_id), key=_order)
 
-    async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
+    async def query(self, query: ExecutionQuery, *, limit: int = 100, cursor: str | None = None) -> ExecutionSlice:
         self._check()
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
@@ -128,13 +135,13 @@ class MemoryHistory(History):
             after = decode_cursor(cursor)
             place = (-after.group, -after.attempt, after.node, after.job)
             found = [execution for execution in found if _order(execution) > place]
-        return Slice(tuple(found[:limit]), encode_cursor(found[limit - 1]) if len(found) > limit else None)
+        return ExecutionSlice(tuple(found[:limit]), encode_cursor(found[limit - 1]) if len(found) > limit else None)
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         self._check()
         return len(list(self._matching(query)))
 
-    async def output(
+    async def read_output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         self._check()
@@ -143,7 +150,7 @@ class MemoryHistory(History):
         start = min((place for place in held if place >= begin), default=begin) if limit else begin
         return StoredOutput(start, _stretch(held, start, limit), size)
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+    async def read_tails(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
         self._check()
         found: dict[Key, StoredOutput] = {}
         for key in keys:
@@ -161,7 +168,7 @@ class MemoryHistory(History):
             self._replaced.add(key)
             self._output[key] = dict(enumerate(text, size))
 
-    async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
+    async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         self._check()
         last = date.fromisoformat(today)
         dates = [(last - timedelta(back)).isoformat() for back in reversed(range(days))]
@@ -169,13 +176,13 @@ class MemoryHistory(History):
         if jobs is not None:
             days = Counter[tuple[str, str]]()
             for execution in self._executions.values():
-                if execution.job in jobs and (added := outcome(execution)):
+                if execution.job in jobs and (added := day_contribution(execution)):
                     days.update({(added[0], "success"): added[1], (added[0], "failed"): added[2]})
         return [DayCount(day, days[day, "success"], days[day, "failed"]) for day in dates]
 
     async def delete(self, job: str, *, until: int) -> int:
         self._check()
-        gone = [execution.key for execution in self._of(job) if deleted(execution, until)]
+        gone = [execution.key for execution in self._of(job) if is_deleted_until(execution, until)]
         self._remove(gone)
         if job in self._figures and self._figures[job].figures.origin < until:
             del self._figures[job]
@@ -187,37 +194,42 @@ class MemoryHistory(History):
         self._executions.update({key: new for key, new in records.items() if new is not None})
 
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: int, batch: int = 1000
+        self,
+        retention: RetentionPolicy,
+        *,
+        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
+        now: int,
+        batch: int = 1000,
     ) -> bool:
         self._check()
         left = batch
         for job in sorted({execution.job for execution in self._executions.values()}):
-            policy = own.get(job, retention)
-            gone = [e.key for e in excess(self._of(job), policy, now=now)][:left]
+            policy = overrides.get(job, retention)
+            gone = [e.key for e in select_for_deletion(self._of(job), policy, now=now)][:left]
             self._remove(gone)
             left -= len(gone)
             limit = self._merge_limits.get(job, -1)
-            idle = sorted({e.group for e in self._of(job) if not e.state.ran and e.group > limit})
+            idle = sorted({e.group for e in self._of(job) if not e.state.may_have_run and e.group > limit})
             for group in idle[: max(min(len(idle) - policy.count, left), 0)]:
                 self._merge_limits[job] = group
                 self._join(job)
                 left -= 1
         return left <= 0
 
-    async def write_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         self._check()
         if self.broken:
             raise self.broken
-        for of in figures:
+        for of in statistics:
             held = self._figures.get(of.job)
-            if held is None or held.figures.age < of.figures.age:
+            if held is None or held.figures.version < of.figures.version:
                 self._figures[of.job] = of
 
-    async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         self._check()
         return {job: self._figures[job] for job in jobs if job in self._figures}
 
-    async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
+    async def list_statistics(self, *, after: str = "", limit: int = 1000) -> Sequence[JobStatistics]:
         self._check()
         return [self._figures[job] for job in sorted(self._figures) if job > after][:limit]
 
@@ -229,7 +241,7 @@ class MemoryHistory(History):
         """Return the job's executions, oldest first."""
         return sorted((e for e in self._executions.values() if e.job == job), key=_order, reverse=True)
 
-    def _matching(self, query: Query) -> Iterable[Execution]:
+    def _matching(self, query: ExecutionQuery) -> Iterable[Execution]:
         for execution in self._executions.values():
             if (
                 (query.job is None or execution.job == query.job)
@@ -248,14 +260,14 @@ class MemoryHistory(History):
 
     def _record(self, new: Execution) -> None:
         old = self._executions.get(new.key)
-        if old and keeps(old, new):
+        if old and should_keep_stored(old, new):
             return
-        if not old and not new.state.ran and new.group <= self._merge_limits.get(new.job, -1):
+        if not old and not new.state.may_have_run and new.group <= self._merge_limits.get(new.job, -1):
             before = [known for known in self._of(new.job) if known.state is new.state and known.group < new.group]
             if before and covers(before[-1], new):
                 return
         for execution, sign in ((old, -1), (new, 1)):
-            if execution and (added := outcome(execution)):
+            if execution and (added := day_contribution(execution)):
                 self._days[added[0], "success"] += sign * added[1]
                 self._days[added[0], "failed"] += sign * added[2]
         self._executions[new.key] = new
@@ -276,7 +288,7 @@ class MemoryHistory(History):
         older: Execution | None = None
         for newer in self._of(job):
             folded = newer.group <= self._merge_limits.get(job, -1)
-            both = merged(older, newer) if older and folded else None
+            both = merge_records(older, newer) if older and folded else None
             if both:
                 del self._executions[newer.key]
                 self._executions[both.key] = both

@@ -7,16 +7,16 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from dkronpy.storage.store.contract import (
-    Compacted,
-    Conflict,
-    Entry,
-    Event,
-    OutcomeUnknown,
+    CompactedError,
+    OutcomeUnknownError,
     Page,
     Put,
     Store,
-    StoreFull,
-    Unavailable,
+    StoreConflictError,
+    StoreEntry,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
     check_size,
 )
 from dkronpy.storage.store.watches import ChangeFeed
@@ -44,7 +44,7 @@ class MemoryData:
     """The data that the stores of one simulated cluster share. Like a disk, it outlives them."""
 
     def __init__(self) -> None:
-        self.entries: dict[str, Entry] = {}
+        self.entries: dict[str, StoreEntry] = {}
         self.revision = 0
         self.feeds: list[ChangeFeed] = []
         """The feeds of the connected stores."""
@@ -54,17 +54,17 @@ class MemoryData:
         for guard in guards:
             held = self.entries.get(guard.key)
             if guard.revision != (held.revision if held else 0):
-                raise Conflict(guard.key)
+                raise StoreConflictError(guard.key)
         changes = [op for op in operations if isinstance(op, Put) or op.key in self.entries]
         if not changes:
             return self.revision
         self.revision += 1
         for op in changes:
             if isinstance(op, Put):
-                self.entries[op.key] = Entry(op.key, op.value, self.revision)
+                self.entries[op.key] = StoreEntry(op.key, op.value, self.revision)
             else:
                 del self.entries[op.key]
-        events = tuple(Event(op.key, op.value if isinstance(op, Put) else None, self.revision) for op in changes)
+        events = tuple(StoreEvent(op.key, op.value if isinstance(op, Put) else None, self.revision) for op in changes)
         for feed in self.feeds:
             feed.publish([events])
         return self.revision
@@ -110,7 +110,7 @@ class MemoryStore(Store):
             self._feed.close()
             self._feed = None
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         await self._pass()
         return self.data.entries.get(key)
 
@@ -119,10 +119,10 @@ class MemoryStore(Store):
         keys = sorted(key for key in self.data.entries if key.startswith(prefix) and key > after)
         return Page(tuple(self.data.entries[key] for key in keys[:limit]), self.data.revision, len(keys) > limit)
 
-    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         feed = self._connected()
         if revision > self.data.revision:
-            raise Compacted("the data was set back")
+            raise CompactedError("the data was set back")
         return feed.watch(prefix, revision)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
@@ -140,16 +140,16 @@ class MemoryStore(Store):
         fault = self.fault(guards, operations)
         match fault:
             case Fault.UNAVAILABLE:
-                raise Unavailable("the store was made to refuse")
+                raise StoreUnavailableError("the store was made to refuse")
             case Fault.FULL:
-                raise StoreFull("the store was made to be full")
+                raise StoreFullError("the store was made to be full")
             case Fault.LOST:
-                raise OutcomeUnknown("the store was made to lose the commit")
+                raise OutcomeUnknownError("the store was made to lose the commit")
             case _:
                 revision = self.data.commit(guards, operations)
         await asyncio.sleep(self.latency())
         if fault is Fault.UNANSWERED or self._feed is None:
-            raise OutcomeUnknown("the store did not answer")
+            raise OutcomeUnknownError("the store did not answer")
         return revision
 
     async def _pass(self) -> None:
@@ -159,5 +159,5 @@ class MemoryStore(Store):
 
     def _connected(self) -> ChangeFeed:
         if self._feed is None:
-            raise Unavailable("the store can't be reached")
+            raise StoreUnavailableError("the store can't be reached")
         return self._feed

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from dkronpy.storage.store.contract import StoreAccess
-from dkronpy.storage.store.redis.machines import parsed
+from dkronpy.storage.store.redis.endpoints import parse_info
 from dkronpy.storage.store.redis.store import RedisStore
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
@@ -40,7 +40,7 @@ class Redis(StoreServer):
             return False
 
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> RedisStore:
-        return RedisStore(StoreAccess([address or self.address], timeout=timeout, patience=patience))
+        return RedisStore(StoreAccess([address or self.address], timeout=timeout, resume_timeout=patience))
 
     def call(self, *command: str) -> str:
         """Return its answer to a command: a line, or the text after it."""
@@ -67,7 +67,7 @@ class Redis(StoreServer):
         """Wait until this replica has everything that `master` has."""
 
         def in_step() -> bool:
-            mine, its = (parsed(server.call("INFO", "replication")) for server in (self, master))
+            mine, its = (parse_info(server.call("INFO", "replication")) for server in (self, master))
             return mine["master_link_status"] == "up" and mine["slave_repl_offset"] == its["master_repl_offset"]
 
         until(in_step, 90, "the replica has everything")

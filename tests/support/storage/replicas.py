@@ -11,7 +11,7 @@ from aiohttp import web
 
 from dkronpy.cluster.replication.history.history import PATH, ReplicatedHistory
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
-from dkronpy.storage.history.contract import everything
+from dkronpy.storage.history.contract import keep_whole_output
 from tests.support.faults.store_faults import WITHIN
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
@@ -51,12 +51,12 @@ class OnlyMember(ReplicatedHistory):
 
     def __init__(self, path: Path, limit: OutputLimit) -> None:
         self._own_store, self._stack = MemoryStore(), AsyncExitStack()
-        super().__init__(path, self._own_store, name="s1", output_limit=limit, others=dict, keys=tuple)
+        super().__init__(path, self._own_store, name="s1", output_limit=limit, peer_addresses=dict, keys=tuple)
 
     async def open(self) -> None:
         await self._own_store.open()
         await super().open()
-        await self.begin(ERA)
+        await self.begin_era(ERA)
         await _work(self._stack, self)
 
     async def close(self) -> None:
@@ -74,7 +74,7 @@ class Replica:
         self.path.parent.mkdir()
         self.address = ""
         self.key = KEY
-        self.limit: OutputLimit = everything
+        self.limit: OutputLimit = keep_whole_output
         self._servers = servers
         self._stack = AsyncExitStack()
 
@@ -88,7 +88,9 @@ class Replica:
             self.store,
             name=self.name,
             output_limit=lambda job: self.limit(job),
-            others=lambda: {name: one.address for name, one in self._servers.members.items() if one is not self},
+            peer_addresses=lambda: {
+                name: one.address for name, one in self._servers.members.items() if one is not self
+            },
             keys=lambda: [self.key],
         )
         await self.history.open()
@@ -105,8 +107,8 @@ class Replica:
     async def join(self, era: str = ERA) -> None:
         """Start as a member, and wait until the history is whole."""
         await self.start()
-        self.history.follow(era)
-        await comes_true(self.history.whole.is_set)
+        self.history.follow_era(era)
+        await comes_true(self.history.up_to_date.is_set)
 
     async def stop(self) -> None:
         self.address = ""
@@ -138,12 +140,12 @@ class Replicas:
         """Start a single server."""
         server = self.add()
         await server.start()
-        await server.history.end()
+        await server.history.continue_alone()
         return server
 
     async def grown(self, count: int = 3) -> list[Replica]:
         """Start a single server, and let others join it."""
-        await (await self.alone()).history.begin(ERA)
+        await (await self.alone()).history.begin_era(ERA)
         for _ in range(count - 1):
             await self.add().join()
         return list(self.members.values())

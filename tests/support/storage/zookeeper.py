@@ -12,7 +12,7 @@ from kazoo.client import KazooClient
 
 from dkronpy.storage.store.contract import StoreAccess
 from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
-from dkronpy.storage.store.zookeeper.tree import KEYS, LOG, ROOT, SHARDS, TURN
+from dkronpy.storage.store.zookeeper.tree import KEYS_PATH, LOG_PATH, ROOT_PATH, SHARD_PATHS, TURN_PATH
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
 
@@ -61,7 +61,7 @@ class ZooKeeper(StoreServer):
             return ""
 
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> ZooKeeperStore:
-        return ZooKeeperStore(StoreAccess([address or self.address], timeout=timeout, patience=patience))
+        return ZooKeeperStore(StoreAccess([address or self.address], timeout=timeout, resume_timeout=patience))
 
     @contextmanager
     def client(self) -> Generator[Any]:
@@ -76,12 +76,12 @@ class ZooKeeper(StoreServer):
 
     def clear(self) -> None:
         with self.client() as client:
-            if client.exists(ROOT) is None:
+            if client.exists(ROOT_PATH) is None:
                 return
-            folders = [*SHARDS, LOG]
+            folders = [*SHARD_PATHS, LOG_PATH]
             children = [client.get_children_async(folder) for folder in folders]
             nodes = [f"{path}/{name}" for path, names in zip(folders, children, strict=True) for name in names.get()]
-            doomed = [*nodes, *folders, TURN, KEYS, ROOT]
+            doomed = [*nodes, *folders, TURN_PATH, KEYS_PATH, ROOT_PATH]
             for start in range(0, len(doomed), 500):
                 deletion = client.transaction()
                 for path in doomed[start : start + 500]:

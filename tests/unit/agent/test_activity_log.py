@@ -14,30 +14,30 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.server import activity_log
-from dkronpy.agent.server.activity_log import ActivityLog
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.agent.server import audit_archive
+from dkronpy.agent.server.audit_archive import AuditArchive
+from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.features.reports.processors import syslog
 from dkronpy.storage.catalog.writers.audit import ArchivedStore
-from dkronpy.storage.catalog.writers.controls import Controls
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.catalog.writers.controls import ControlWriter
+from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.storage.memory_store import Fault, MemoryData
 from tests.support.waiting import eventually
 from tests.unit.storage.catalog.server import KEYS, NOW, server
 
 AT = 1_795_000_000_123_456_789
-ACT = AuditEntry(AT, "anna", "deleted", "job", "grüße", origin="192.0.2.1")
-REFUSED = AuditEntry(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count=2)
+ACT = AuditEvent(AT, "anna", "deleted", "job", "grüße", origin="192.0.2.1")
+REFUSED = AuditEvent(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count=2)
 
 
 @pytest.fixture(autouse=True)
 def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(activity_log, "AGAIN", 0.01)
-    monkeypatch.setattr(activity_log, "_SHUTDOWN_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr(audit_archive, "RETRY_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr(audit_archive, "_SHUTDOWN_TIMEOUT_SECONDS", 60)
 
 
 @asynccontextmanager
-async def running(log: ActivityLog) -> AsyncIterator[None]:
+async def running(log: AuditArchive) -> AsyncIterator[None]:
     task = asyncio.create_task(log.run())
     yield
     await asyncio.sleep(0)
@@ -56,7 +56,7 @@ async def grows(path: Path, number: int) -> list[Any]:
 
 async def test_each_act_is_a_line_and_the_file_may_be_rotated(tmp_path: Path) -> None:
     path = tmp_path / "acts.log"
-    log = ActivityLog(str(path), "n1", tmp_path)
+    log = AuditArchive(str(path), "n1", tmp_path)
     async with running(log):
         log.add("1", ACT)
         assert await grows(path, 1) == [
@@ -86,7 +86,7 @@ async def test_each_act_is_a_line_and_the_file_may_be_rotated(tmp_path: Path) ->
 
 async def test_acts_wait_while_the_file_cannot_be_written(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     path = tmp_path / "drive" / "dkron" / "acts.log"
-    log = ActivityLog(str(path), "n1", tmp_path)
+    log = AuditArchive(str(path), "n1", tmp_path)
     async with running(log):
         await eventually(lambda: log.fault)
         assert re.search(f"{path}.*directory.*No such file", log.fault)
@@ -101,10 +101,10 @@ async def test_acts_wait_while_the_file_cannot_be_written(tmp_path: Path, caplog
 async def test_a_directory_that_vanishes_is_noticed_without_an_act(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(activity_log, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(audit_archive, "PROBE_INTERVAL_SECONDS", 0.01)
     path = tmp_path / "drive" / "dkron" / "acts.log"
     (tmp_path / "drive").mkdir()
-    log = ActivityLog(str(path), "n1", tmp_path)
+    log = AuditArchive(str(path), "n1", tmp_path)
     async with running(log):
         await eventually(path.exists)
         (tmp_path / "drive").rename(tmp_path / "elsewhere")
@@ -116,7 +116,7 @@ async def test_acts_that_wait_outlive_restarts(tmp_path: Path) -> None:
     for number in range(4):
         if number == 2:
             (tmp_path / "drive").mkdir()
-        log = ActivityLog(str(path), "n1", tmp_path)
+        log = AuditArchive(str(path), "n1", tmp_path)
         log.add(str(number), ACT)
         async with running(log):
             pass
@@ -124,23 +124,23 @@ async def test_acts_that_wait_outlive_restarts(tmp_path: Path) -> None:
 
 
 async def test_a_damaged_file_of_waiting_acts_stops_nothing(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    (tmp_path / activity_log.UNWRITTEN).write_text("[[")
-    log = ActivityLog(str(tmp_path / "acts.log"), "n1", tmp_path)
+    (tmp_path / audit_archive.PENDING_FILE_NAME).write_text("[[")
+    log = AuditArchive(str(tmp_path / "acts.log"), "n1", tmp_path)
     async with running(log):
         log.add("1", ACT)
     assert len(lines(tmp_path / "acts.log")) == 1
-    assert activity_log.UNWRITTEN in caplog.text
+    assert audit_archive.PENDING_FILE_NAME in caplog.text
 
 
 async def test_a_stop_during_a_write_repeats_no_act(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    path, append, stopped = tmp_path / "acts.log", activity_log._append, threading.Event()
+    path, append, stopped = tmp_path / "acts.log", audit_archive._append, threading.Event()
 
     def slowly(file: str, data: bytes) -> None:
         append(file, data)
         stopped.wait(60)
 
-    monkeypatch.setattr(activity_log, "_append", slowly)
-    log = ActivityLog(str(path), "n1", tmp_path)
+    monkeypatch.setattr(audit_archive, "_append", slowly)
+    log = AuditArchive(str(path), "n1", tmp_path)
     log.add("1", ACT)
     task = asyncio.create_task(log.run())
     await grows(path, 1)
@@ -153,12 +153,12 @@ async def test_a_stop_during_a_write_repeats_no_act(tmp_path: Path, monkeypatch:
 
 def test_a_full_disk_leaves_no_half_line() -> None:
     with pytest.raises(OSError, match="No space left"):
-        activity_log._append("/dev/full", b"line\n")
+        audit_archive._append("/dev/full", b"line\n")
 
 
 async def test_what_waits_is_written_at_the_end(tmp_path: Path) -> None:
     path = tmp_path / "acts.log"
-    log = ActivityLog(str(path), "n1", tmp_path)
+    log = AuditArchive(str(path), "n1", tmp_path)
     task = asyncio.create_task(log.run())
     await asyncio.sleep(0)
     log.add("1", ACT)
@@ -171,7 +171,7 @@ async def test_syslog_gets_messages_of_rfc_5424(tmp_path: Path) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as daemon:
         daemon.bind(("127.0.0.1", 0))
         daemon.setblocking(False)
-        log = ActivityLog(f"udp://127.0.0.1:{daemon.getsockname()[1]}", "n1", tmp_path)
+        log = AuditArchive(f"udp://127.0.0.1:{daemon.getsockname()[1]}", "n1", tmp_path)
         async with running(log), asyncio.timeout(60):
             log.add("1", ACT)
             log.add("2", REFUSED)
@@ -187,8 +187,8 @@ async def test_the_local_syslog_gets_the_tag_dkron(tmp_path: Path, monkeypatch: 
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as daemon:
         daemon.bind("")  # the kernel chooses a name
         daemon.setblocking(False)
-        monkeypatch.setattr(syslog, "LOCAL", [daemon.getsockname()])
-        log = ActivityLog("syslog", "n1", tmp_path)
+        monkeypatch.setattr(syslog, "LOCAL_SOCKET_PATHS", [daemon.getsockname()])
+        log = AuditArchive("syslog", "n1", tmp_path)
         async with running(log), asyncio.timeout(60):
             log.add("1", ACT)
             text = (await asyncio.get_running_loop().sock_recv(daemon, 9999)).decode()
@@ -198,10 +198,12 @@ async def test_the_local_syslog_gets_the_tag_dkron(tmp_path: Path, monkeypatch: 
 async def test_only_committed_acts_are_archived() -> None:
     archived: list[str] = []
     async with server(MemoryData()) as (store, mirror, _):
-        passing = ArchivedStore(store, KEYS, lambda id, act: archived.append(f"{act.action} {id in mirror.activity}"))
-        controls = Controls(passing, mirror, lambda: NOW)
+        passing = ArchivedStore(
+            store, KEYS, lambda id, act: archived.append(f"{act.action} {id in mirror.audit_events}")
+        )
+        controls = ControlWriter(passing, mirror, lambda: NOW)
         store.fault = lambda *_: Fault.UNAVAILABLE
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await controls.pause(reason="x", by="anna")
         assert archived == []
         store.fault = lambda *_: None

@@ -9,11 +9,11 @@ import threading
 import pytest
 
 from dkronpy.agent import executors
-from dkronpy.agent.executors import Executors
-from dkronpy.agent.startup import tags_of
+from dkronpy.agent.executors import ExecutorScanner
+from dkronpy.agent.startup import build_tags
 from dkronpy.cluster.config import load
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
 
@@ -27,7 +27,7 @@ def member(tags):
 
 
 def test_a_member_can_run_what_it_announces():
-    node = member(tags_of(settings(), ["count", "docker"]))
+    node = member(build_tags(settings(), ["count", "docker"]))
     assert [name for name in ("shell", "http", "count", "docker", "coun", "", "external") if node.can_run(name)] == [
         "shell",
         "http",
@@ -39,7 +39,7 @@ def test_a_member_can_run_what_it_announces():
 
 def test_executors_that_do_not_fit_are_left_out(caplog):
     long = "long" * 60
-    node = member(tags_of(settings("--tag=a=" + "x" * 60), ["a", long, "z"]))
+    node = member(build_tags(settings("--tag=a=" + "x" * 60), ["a", long, "z"]))
     assert [node.can_run(name) for name in ("a", long, "z")] == [True, False, True]
     assert re.search(f"{long}.*tags", caplog.text)
 
@@ -48,23 +48,23 @@ async def test_a_node_looks_again(monkeypatch):
     """A service such as Docker may start later than the agent."""
     missing = {"docker": "no socket", "secret": "", "sql": ""}
     monkeypatch.setattr(
-        found, "installed", lambda: {name: Installed(Description(name), missing[name]) for name in missing}
+        found, "installed", lambda: {name: Installed(PluginDescription(name), missing[name]) for name in missing}
     )
     changed = asyncio.Event()
-    node = Executors(lambda name: name != "secret", changed.set)
-    await node.look_at_start()
+    node = ExecutorScanner(lambda name: name != "secret", changed.set)
+    await node.scan_at_start()
     assert node.runnable == ["sql"]
     assert not changed.is_set(), "the agent has no gossip yet"
     running = asyncio.create_task(node.run())
     missing["docker"] = ""
-    node.look_again()
+    node.request_scan()
     await asyncio.wait_for(changed.wait(), 10)
     assert node.runnable == ["docker", "sql"]
     changed.clear()
     missing["docker"] = "no socket"
-    node.look_again()
+    node.request_scan()
     await asyncio.wait_for(changed.wait(), 10)
-    assert node.announced == ["sql", "-docker"]
+    assert node.advertised_names == ["sql", "-docker"]
     running.cancel()
 
 
@@ -73,13 +73,13 @@ async def test_a_package_that_hangs_does_not_hold_up_the_agent(monkeypatch, capl
 
     def missing():
         loaded.wait(60)
-        return {"slow": Installed(Description("slow"), "")}
+        return {"slow": Installed(PluginDescription("slow"), "")}
 
     monkeypatch.setattr(found, "installed", missing)
-    monkeypatch.setattr(executors, "AT_START", 0.01)
+    monkeypatch.setattr(executors, "FIRST_SCAN_TIMEOUT_SECONDS", 0.01)
     changed = asyncio.Event()
-    node = Executors(lambda name: True, changed.set)
-    await node.look_at_start()
+    node = ExecutorScanner(lambda name: True, changed.set)
+    await node.scan_at_start()
     assert node.runnable == []
     assert "long to load" in caplog.text
     running = asyncio.create_task(node.run())
@@ -92,4 +92,4 @@ async def test_a_package_that_hangs_does_not_hold_up_the_agent(monkeypatch, capl
 async def test_an_unexpected_error_is_not_lost(monkeypatch):
     monkeypatch.setattr(found, "installed", lambda: 1 / 0)
     with pytest.raises(ZeroDivisionError):
-        await Executors(lambda name: True, lambda: None).look_at_start()
+        await ExecutorScanner(lambda name: True, lambda: None).scan_at_start()

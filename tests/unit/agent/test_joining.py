@@ -13,7 +13,7 @@ import pytest
 from dkronpy.agent import startup
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.discovery import search
-from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint
+from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint
 from dkronpy.core.model.faults import StartError
 
 OWN = ("10.0.0.7", 8946)
@@ -50,14 +50,14 @@ def settings(folder: Path, **given: object) -> Settings:
 
 async def test_retries_become_slower(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=70)
-    await startup.join(lonely, settings(tmp_path))
+    await startup.join_cluster(lonely, settings(tmp_path))
     assert lonely.tries == [0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]
     assert lonely.addresses == 9 * [[("10.0.0.1", 8946)]]
 
 
 async def test_retries_are_never_slower_than_the_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=3)
-    await startup.join(lonely, settings(tmp_path, retry_interval="1s"))
+    await startup.join_cluster(lonely, settings(tmp_path, retry_interval="1s"))
     assert lonely.tries == [0, 0.5, 1.5, 2.5, 3.5]
 
 
@@ -66,13 +66,13 @@ async def test_quick_first_retries_do_not_count_towards_retry_max(
 ) -> None:
     lonely = Lonely(monkeypatch)
     with pytest.RaisesGroup(pytest.RaisesExc(StartError, match="3 attempts")):
-        await startup.join(lonely, settings(tmp_path, retry_max=3))
+        await startup.join_cluster(lonely, settings(tmp_path, retry_max=3))
     assert lonely.now == 61.5
 
 
 async def test_a_node_that_only_reaches_itself_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=3)
-    await startup.join(lonely, settings(tmp_path, retry_join=[OWN[0]]))
+    await startup.join_cluster(lonely, settings(tmp_path, retry_join=[OWN[0]]))
     assert lonely.tries == [0, 0.5, 1.5, 3.5]
 
 
@@ -80,9 +80,9 @@ async def test_a_provider_is_asked_at_each_attempt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     refused = DiscoveryError("s3cret is wrong: renew it")
-    answers = [refused, refused, [], [], [Endpoint("10.0.0.2"), Endpoint("10.0.0.3", 7000)]]
+    answers = [refused, refused, [], [], [GossipEndpoint("10.0.0.2"), GossipEndpoint("10.0.0.3", 7000)]]
 
-    async def ask(_: object) -> list[Endpoint]:
+    async def ask(_: object) -> list[GossipEndpoint]:
         answer = answers.pop(0)
         if isinstance(answer, Exception):
             raise answer
@@ -92,7 +92,7 @@ async def test_a_provider_is_asked_at_each_attempt(
     caplog.set_level("INFO")
     lonely, written = Lonely(monkeypatch, there=7), ("10.0.0.1", 8946)
     entries = ["provider=hetzner api_token=s3cret location=fsn1", "10.0.0.1"]
-    await startup.join(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
+    await startup.join_cluster(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
     assert lonely.addresses == [*4 * [[written]], [written, ("10.0.0.2", 9000), ("10.0.0.3", 7000)]]
     failed, empty, listed = caplog.messages
     assert re.search(r"provider=hetzner location=fsn1 failed.*… is wrong", failed)

@@ -13,9 +13,9 @@ import pytest
 from dkronpy.agent.agent import Agent
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.replication.files import Membership, Stage
-from dkronpy.cluster.replication.rules import Standing
-from dkronpy.core.model.records import LEASE, Epoch, Lease
+from dkronpy.cluster.replication.data_directory import Membership, StoreStage
+from dkronpy.cluster.replication.rules import PeerStatus
+from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch, Lease
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Put
@@ -32,15 +32,15 @@ class Waiting:
         """Seconds by which the clock is put forward."""
         self.store = MemoryStore()
         settings = Settings(node_name="s2", server=True, data_dir=folder)
-        self.server = Agent(settings, reload=None, hung_up=None, session=None)._server
+        self.server = Agent(settings, reload=None, had_sighup=None, session=None)._server
         assert self.server.replication is not None
-        self.here = self.server.replication.here
-        self.here.membership = Membership(Stage.MEMBER, "ours", era="era")
-        self.here.store.place(self.store)
+        self.here = self.server.replication.context
+        self.here.membership = Membership(StoreStage.MEMBER, "ours", era="era")
+        self.here.store.set_backend(self.store)
         self.watchdog = next(one for one in self.server.features if isinstance(one, AlertsFeature))._watchdog
 
     async def write(self, key: str, record: object) -> None:
-        await self.server.mirror.reached(await self.store.commit([], [Put(key, encode(record))]))
+        await self.server.mirror.wait_for_revision(await self.store.commit([], [Put(key, encode(record))]))
 
     def says(self) -> tuple[list[str], str]:
         """Return the server's fault about the lead, and the title of the watchdog's standstill."""
@@ -57,7 +57,7 @@ async def waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
     async with asyncio.TaskGroup() as group:
         mirroring = group.create_task(waiting.server.mirror.run())
         await waiting.write(KEYS.epoch(), Epoch(1, "s1", 0))
-        waiting.away += 2 * LEASE
+        waiting.away += 2 * LEASE_TIMEOUT_SECONDS
         yield waiting
         mirroring.cancel()
 
@@ -66,11 +66,11 @@ async def waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
 async def test_it_reports_a_standstill_only_once_the_lease_has_ended(
     waiting: Waiting, says_that_it_leads: bool
 ) -> None:
-    waiting.here.survey.others = [Standing("s1", Stage.MEMBER, "ours", era="era", leads=says_that_it_leads)]
+    waiting.here.probe.others = [PeerStatus("s1", StoreStage.MEMBER, "ours", era="era", leads=says_that_it_leads)]
     await waiting.write(KEYS.lease(), Lease(1, 1))
     assert waiting.says() == ([], "")
-    waiting.here.survey.others = []
-    waiting.away += 2 * LEASE
+    waiting.here.probe.others = []
+    waiting.away += 2 * LEASE_TIMEOUT_SECONDS
     (fault,), standstill = waiting.says()
     assert "no server leads" in fault
     assert "No job" in standstill
@@ -84,6 +84,6 @@ async def test_it_reports_a_standstill_only_once_the_lease_has_ended(
     ],
 )
 async def test_only_a_leader_of_its_own_cluster_starts_its_runs(waiting: Waiting, cluster: str, fault: str) -> None:
-    waiting.here.survey.others = [Standing("s3", Stage.ALONE, cluster, generation=1, leads=True)]
+    waiting.here.probe.others = [PeerStatus("s3", StoreStage.ALONE, cluster, generation=1, leads=True)]
     (message,) = waiting.says()[0]
     assert fault in message

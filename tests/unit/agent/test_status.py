@@ -10,9 +10,9 @@ import pytest
 
 from dkronpy.agent import status
 from dkronpy.agent.status import log_cluster, log_node
-from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import ExecutionStatus
+from dkronpy.core.model.nodes.messages import ExecutionStatus
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.core.values.units import SECOND
@@ -43,7 +43,7 @@ def lines(logged: pytest.LogCaptureFixture) -> list[str]:
 
 
 async def log(node: ApiNode) -> None:
-    await log_cluster(node.mirror, JobJson(node.mirror, lambda: NOW), NOW)
+    await log_cluster(node.mirror, JobJsonCache(node.mirror, lambda: NOW), NOW)
 
 
 async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
@@ -81,7 +81,7 @@ async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
 async def test_a_long_list_is_cut(
     node: ApiNode, logged: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(status, "SHOWN", 2)
+    monkeypatch.setattr(status, "MAX_LINES_PER_LIST", 2)
     for number in range(5):
         await node.catalog.jobs.put(Job(f"job{number}", 0, schedule="@every 1h"), by="test")
     await node.catalog.controls.pause(reason="", by="test")

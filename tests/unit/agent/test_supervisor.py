@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.agent.status import Systemd
+from dkronpy.agent.status import SystemdNotifier
 
 
 def test_notifies_an_abstract_socket(tmp_path: Path) -> None:
@@ -16,10 +16,10 @@ def test_notifies_an_abstract_socket(tmp_path: Path) -> None:
         systemd.bind(f"\0{tmp_path}")
         systemd.settimeout(10)
         environment = {"NOTIFY_SOCKET": f"@{tmp_path}", "A": "1"}
-        supervisor = Systemd(environment)
+        supervisor = SystemdNotifier(environment)
         assert environment == {"A": "1"}
-        supervisor.ready()
-        supervisor.stopping()
+        supervisor.notify_ready()
+        supervisor.notify_stopping()
         assert [systemd.recv(100), systemd.recv(100)] == [b"READY=1", b"STOPPING=1"]
 
 
@@ -30,15 +30,15 @@ def test_watchdog_notifications_are_only_sent_on_request(tmp_path: Path, watchdo
     with closing(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)) as systemd:
         systemd.bind(str(tmp_path / "notify"))
         environment = {"NOTIFY_SOCKET": str(tmp_path / "notify"), **watchdog}
-        supervisor = Systemd(environment)
+        supervisor = SystemdNotifier(environment)
         assert environment == {}
-        supervisor.alive()
-        supervisor.ready()
+        supervisor.notify_alive()
+        supervisor.notify_ready()
         assert [systemd.recv(100)] == told
 
 
 def test_a_missing_socket_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    Systemd({}).ready()
+    SystemdNotifier({}).notify_ready()
     assert caplog.messages == []
-    Systemd({"NOTIFY_SOCKET": str(tmp_path / "none")}).ready()
+    SystemdNotifier({"NOTIFY_SOCKET": str(tmp_path / "none")}).notify_ready()
     assert "can't notify systemd of READY=1" in caplog.text

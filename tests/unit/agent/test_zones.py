@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent import zones
-from dkronpy.agent.zones import HostZone, ZoneKeeper
-from dkronpy.core.model.cluster_zone import TAG, ClusterZone
+from dkronpy.agent.zones import ClusterZoneKeeper, HostZoneMonitor
+from dkronpy.core.model.cluster_zone import TIMEZONE_TAG, ClusterZone
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import DAY
-from dkronpy.features.alerts.watchdog.node_faults import node_faults
+from dkronpy.features.alerts.watchdog.node_faults import merge_node_faults
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
+from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.store.contract import Put, Store
 from tests.support.agents.host import health_checks
 from tests.support.storage.memory_store import MemoryData
@@ -34,35 +34,35 @@ class Servers:
     def __init__(self, store: Store, mirror: Mirror, patch: pytest.MonkeyPatch) -> None:
         self.store = store
         self.mirror = mirror
-        self.zones = ClusterZones(store, mirror, lambda: DAY)
+        self.zones = ClusterZoneWriter(store, mirror, lambda: DAY)
         self.nodes: list[Member] = []
         self._patch = patch
 
-    async def start(self, name: str, timezone: str) -> ZoneKeeper:
+    async def start(self, name: str, timezone: str) -> ClusterZoneKeeper:
         self._patch.setattr(zones, "local_zone", lambda: timezone)
-        keeper = ZoneKeeper(name, self.mirror, self.zones, lambda: self.nodes)
-        await keeper.record()
+        keeper = ClusterZoneKeeper(name, self.mirror, self.zones, lambda: self.nodes)
+        await keeper.update_record()
         return keeper
 
 
 @pytest.fixture
 async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Servers]:
     async with server(MemoryData()) as (store, mirror, _):
-        await mirror.reached(await store.commit([], [Put(KEYS.epoch(), encode(Epoch(1, "n1", 0)))]))
+        await mirror.wait_for_revision(await store.commit([], [Put(KEYS.epoch(), encode(Epoch(1, "n1", 0)))]))
         yield Servers(store, mirror, monkeypatch)
 
 
 async def test_the_leader_records_its_zone_and_others_are_named(servers: Servers) -> None:
     assert (await servers.start("n2", TOKYO)).warnings() == []
     assert servers.mirror.zone is None
-    tags = {"n2": {TAG: TOKYO}, "paris": {TAG: "Europe/Paris"}, "old": {}}
+    tags = {"n2": {TIMEZONE_TAG: TOKYO}, "paris": {TIMEZONE_TAG: "Europe/Paris"}, "old": {}}
     servers.nodes = [Member(name, "", 0, {"server": "true", **more}) for name, more in tags.items()]
     (warning,) = (await servers.start("n1", BERLIN)).warnings()
     assert re.search(r"n2.*zone Asia/Tokyo", warning)
     faults = (await servers.start("n2", TOKYO)).faults()
     assert (
         "restart it with TZ=Europe/Berlin"
-        in node_faults(health_checks(), {"n2": {"zone": faults}}, (), ())["zone/n2"].text
+        in merge_node_faults(health_checks(), {"n2": {"zone": faults}}, (), ())["zone/n2"].text
     )
     assert default_zone().name == BERLIN
 
@@ -72,7 +72,7 @@ async def test_a_single_server_takes_the_cluster_along(servers: Servers, caplog:
     assert (await servers.start("n1", TOKYO)).warnings() == []
     assert default_zone().name == TOKYO
     assert "Europe/Berlin to Asia/Tokyo" in caplog.text
-    assert [entry.value.detail for entry in servers.mirror.activity.values()] == ["timezone: Asia/Tokyo"]
+    assert [entry.value.detail for entry in servers.mirror.audit_events.values()] == ["timezone: Asia/Tokyo"]
 
 
 @pytest.mark.parametrize("event", ["a server joins", "a server of 0.2.0 joins", "somebody sets the zone"])
@@ -84,23 +84,23 @@ async def test_the_zone_stops_following_the_host(servers: Servers, event: str) -
         await servers.zones.choose(BERLIN, by="ops")
     else:
         servers.nodes = [Member("n2", "", 0, {"server": "true"})]
-        await keeper.record()
+        await keeper.update_record()
         servers.nodes = []
     assert len((await servers.start("n1", TOKYO)).warnings()) == 1
     assert default_zone().name == BERLIN
 
 
 async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
-    written = await servers.store.commit([], [Put(KEYS.zone(), encode(ClusterZone.named("Europe/Atlantis")))])
-    await servers.mirror.reached(written)
+    written = await servers.store.commit([], [Put(KEYS.zone(), encode(ClusterZone.from_name("Europe/Atlantis")))])
+    await servers.mirror.wait_for_revision(written)
     assert "update its tzdata" in (await servers.start("n2", BERLIN)).faults()[0]
 
 
 def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZone()
+    files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZoneMonitor()
     monkeypatch.delenv("TZ", raising=False)
     for module in ("agent", "core.schedule"):
-        monkeypatch.setattr(f"dkronpy.{module}.zones.HOST_FILES", files)
+        monkeypatch.setattr(f"dkronpy.{module}.zones.HOST_ZONE_FILES", files)
 
     def faults_with(name: str) -> list[str]:
         files[0].write_bytes(resources.files("tzdata.zoneinfo").joinpath(name).read_bytes())
@@ -108,6 +108,6 @@ def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pyte
         return host.faults
 
     assert faults_with(BERLIN) == faults_with("Europe/Paris") == []
-    alarm = node_faults(health_checks(), {"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
+    alarm = merge_node_faults(health_checks(), {"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
     assert "Europe/Berlin to Asia/Tokyo" in alarm.text
     assert faults_with(BERLIN) == []

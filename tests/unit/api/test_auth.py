@@ -7,7 +7,7 @@ from aiohttp.test_utils import make_mocked_request
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.auth.origin import host_name, is_own_page, names_node, same_origin
+from dkronpy.api.auth.origin import is_node_host, is_own_page, is_same_origin, parse_host_name
 from dkronpy.cluster.config import Settings
 
 SETTINGS = Settings.model_validate({"server": True, "node_name": "node1"})
@@ -19,18 +19,18 @@ SETTINGS = Settings.model_validate({"server": True, "node_name": "node1"})
      ("", None), ("a/b", None), ("u@a", None), ("a?b", None), ("a#b", None)],
 )  # fmt: skip
 def test_host_name(host: str, name: str | None) -> None:
-    assert host_name(host) == name
+    assert parse_host_name(host) == name
 
 
 @given(st.text(max_size=30))
 def test_any_host_header_is_handled(host: str) -> None:
-    assert names_node(host, SETTINGS) in (True, False)
-    assert same_origin(host, host) in (True, False)
+    assert is_node_host(host, SETTINGS) in (True, False)
+    assert is_same_origin(host, host) in (True, False)
 
 
 def test_public_url_names_the_node_and_its_pages() -> None:
     settings = Settings.model_validate({"server": True, "public_url": "https://Cron.example:8443/east"})
-    assert names_node("cron.example", settings)
+    assert is_node_host("cron.example", settings)
     for headers, own in (
         ({"Origin": "https://cron.example:8443"}, True),
         ({"Origin": "https://cron.example"}, False),
@@ -48,7 +48,7 @@ def test_public_url_names_the_node_and_its_pages() -> None:
 
 @given(st.from_regex(r"[a-z0-9-]{1,10}\.(?!(svc|lan|local)\b)[a-z]{2,5}(:[0-9]{1,4})?", fullmatch=True))
 def test_rejects_the_names_of_other_hosts(host: str) -> None:
-    assert not names_node(host, SETTINGS)
+    assert not is_node_host(host, SETTINGS)
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_rejects_the_names_of_other_hosts(host: str) -> None:
      "host.docker.internal", "NAS.Local", "cron.lan", "cron.home.arpa"],
 )  # fmt: skip
 def test_accepts_names_that_nobody_can_register(host: str) -> None:
-    assert names_node(host, SETTINGS)
+    assert is_node_host(host, SETTINGS)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_accepts_names_that_nobody_can_register(host: str) -> None:
      "evil%2eexample", "evil\u3002example", "evil.example/.local", "evil.example#.local", "evil.example@dkron"],
 )  # fmt: skip
 def test_rejects_names_that_only_look_private(host: str) -> None:
-    assert not names_node(host, SETTINGS)
+    assert not is_node_host(host, SETTINGS)
 
 
 @pytest.mark.parametrize(
@@ -77,4 +77,4 @@ def test_rejects_names_that_only_look_private(host: str) -> None:
      ("http://a/", "a", False)],
 )  # fmt: skip
 def test_same_origin(origin: str, host: str, same: bool) -> None:
-    assert same_origin(origin, host) is same
+    assert is_same_origin(origin, host) is same

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dkronpy.api.base.client_address import address_of
+from dkronpy.api.base.client_address import client_address
 from dkronpy.cluster.config import Settings
 
 SETTINGS = Settings.model_validate({"server": True, "trusted_proxies": ["10.0.0.5", "10.1.0.0/16", "fd00::/64"]})
@@ -18,7 +18,7 @@ SETTINGS = Settings.model_validate({"server": True, "trusted_proxies": ["10.0.0.
 
 def sent(remote: str, *forwarded: str, settings: Settings = SETTINGS) -> str:
     request = make_mocked_request("GET", "/v1/jobs", CIMultiDict(("X-Forwarded-For", each) for each in forwarded))
-    return address_of(request.clone(remote=remote), settings)
+    return client_address(request.clone(remote=remote), settings)
 
 
 @pytest.mark.parametrize("remote", ["10.0.0.5", "10.1.2.3", "::ffff:10.0.0.5", "fd00::1%eth0"])

@@ -10,7 +10,7 @@ from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 
@@ -42,7 +42,7 @@ async def test_pages_are_the_whole_list(placed: list[tuple[Execution, str]], lim
         if place != "store":
             await history.write([execution], [])
     reader = ExecutionReader(mirror, history, OutputFeed())
-    query = Query(job=job)
+    query = ExecutionQuery(job=job)
     expected = sorted(
         (execution for execution, _ in placed if job in (None, execution.job)),
         key=lambda e: (-e.group, -e.attempt, e.node, e.job),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.api.runs.explain_words import standing
+from dkronpy.api.runs.explain_words import describe_parent_progress
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.runs.execution import ParentRun
 from tests.support.mentions import Mentions
@@ -12,4 +12,4 @@ def test_the_oldest_run_of_each_parent_counts() -> None:
     dependency = Dependency((Parent("load"), Parent("check")))
     met = [ParentRun("check", 1, at=1), ParentRun("check", 2, at=2)]
     words = Mentions("Done: check … 1. … waiting for load")
-    assert standing(dependency, met, str) == words
+    assert describe_parent_progress(dependency, met, str) == words

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.api.cluster.join_command import CommandLineShape, JoinCommandShape, NoPlace, join_command
-from dkronpy.cluster.config import Address, Settings, changes, load
+from dkronpy.api.cluster.join_command import CommandLineSchema, JoinCommandSchema, NoFreePortsError, build_join_command
+from dkronpy.cluster.config import HostPort, Settings, diff_settings, load
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.support.mentions import Mentions
 from tests.support.processes import free_port
@@ -30,20 +30,20 @@ def server(*options: str) -> Settings:
 
 def started(command: object) -> Settings:
     """Return the settings of the node that a command line starts."""
-    assert isinstance(command, CommandLineShape)
+    assert isinstance(command, CommandLineSchema)
     word, *options = command.arguments
     assert word == "agent"
     advertised = [] if "--node-name" in options and "--retry-join" in options else ["--advertise-addr=10.0.0.9"]
     return load([*options, *advertised], command.environment, search=[]).settings
 
 
-def remote(*options: str, agent: bool = False) -> JoinCommandShape:
-    return join_command(server(*OPEN, *options), NODES, KEY, agent=agent)
+def remote(*options: str, agent: bool = False) -> JoinCommandSchema:
+    return build_join_command(server(*OPEN, *options), NODES, KEY, agent=agent)
 
 
 def test_a_server_joins_the_living_servers_and_starts_no_cluster_of_its_own() -> None:
     join = remote()
-    assert join.command == CommandLineShape(
+    assert join.command == CommandLineSchema(
         {"DKRON_ENCRYPT": KEY},
         [
             *("agent", "--server", "--retry-join", "10.0.0.1:8946", "--retry-join", "[fd00::2]:9000"),
@@ -68,7 +68,7 @@ def test_a_server_joins_the_living_servers_and_starts_no_cluster_of_its_own() ->
 )
 def test_the_new_server_has_the_same_settings(options: list[str]) -> None:
     first = server(*OPEN, *options)
-    reloadable, others = changes(first, started(join_command(first, NODES, KEY, agent=False).command))
+    reloadable, others = diff_settings(first, started(build_join_command(first, NODES, KEY, agent=False).command))
     assert reloadable | others <= {"node-name", "bind-addr", "advertise-addr", "retry-join", "bootstrap-expect"}
 
 
@@ -130,7 +130,7 @@ def test_each_server_on_the_same_machine_gets_a_place_of_its_own(tmp_path: Path)
     nodes = [Member("n1", "127.0.0.1", first.bind_port, {"dkron_server": "true"})]
 
     def another() -> Settings:
-        join = join_command(first, nodes, "", agent=False)
+        join = build_join_command(first, nodes, "", agent=False)
         assert (join.same_machine, join.command.environment) == (True, {})
         return started(join.command)
 
@@ -148,13 +148,13 @@ def test_each_server_on_the_same_machine_gets_a_place_of_its_own(tmp_path: Path)
 
 
 def test_no_ports_are_left() -> None:
-    with pytest.raises(NoPlace, match="no free ports"):
-        join_command(server("--bind-addr=127.0.0.1:65535"), NODES, "", agent=False)
+    with pytest.raises(NoFreePortsError, match="no free ports"):
+        build_join_command(server("--bind-addr=127.0.0.1:65535"), NODES, "", agent=False)
 
 
 def test_the_restart_only_opens_the_server_to_other_machines(tmp_path: Path) -> None:
     first = on_loopback(tmp_path, "--tag=role=db", "--job-dir=/etc/dsari", "--retention-count=5", "--log-level=debug")
-    again = started(join_command(first, NODES, "", agent=False).restart)
-    assert changes(first, again) == (set(), {"bind-addr", "advertise-addr", "encrypt"})
-    assert again.bind_addr == Address("0.0.0.0", first.bind_port)
-    assert started(join_command(first, NODES, KEY, agent=False).restart).encrypt == bytes(range(32))
+    again = started(build_join_command(first, NODES, "", agent=False).restart)
+    assert diff_settings(first, again) == (set(), {"bind-addr", "advertise-addr", "encrypt"})
+    assert again.bind_addr == HostPort("0.0.0.0", first.bind_port)
+    assert started(build_join_command(first, NODES, KEY, agent=False).restart).encrypt == bytes(range(32))

@@ -14,7 +14,7 @@ from openapi_spec_validator import validate
 
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from tests.support.agents.api_node import api_node
 from tests.support.operations import specification
 
@@ -111,7 +111,7 @@ def test_no_answer_is_described_in_its_route(spec: dict[str, Any]) -> None:
 
 def test_a_docstring_cannot_describe_what_its_route_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
     class Misspelt(Resource):
-        @route("GET /v1/things", Need.VIEW)
+        @route("GET /v1/things", Permission.VIEW)
         async def things(self, request: web.Request, owner: QueryText) -> None:
             """The things.
 

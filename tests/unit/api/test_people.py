@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dkronpy.api.auth.oidc.people import Person, by_proxy
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.auth.oidc.users import SignedInUser, find_proxy_user
+from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings, load
 
 SETTINGS = Settings.model_validate(
@@ -25,21 +25,21 @@ SETTINGS = Settings.model_validate(
 )
 
 
-def asked(remote: str | None, *headers: tuple[str, str], settings: Settings = SETTINGS) -> Person | None:
+def asked(remote: str | None, *headers: tuple[str, str], settings: Settings = SETTINGS) -> SignedInUser | None:
     request = make_mocked_request("GET", "/v1/jobs", CIMultiDict(headers))
-    return by_proxy(request.clone(remote=remote) if remote is not None else request, settings)
+    return find_proxy_user(request.clone(remote=remote) if remote is not None else request, settings)
 
 
 @pytest.mark.parametrize("remote", ["10.0.0.5", "192.168.1.77", "fd00::1", "::ffff:10.0.0.5", "fd00::1%eth0"])
 def test_a_trusted_proxy_names_a_person(remote: str) -> None:
     found = asked(remote, ("Remote-User", " anna "), ("remote-groups", "staff, dev|ops,"))
-    assert found == Person("anna", ("staff", "dev", "ops"))
-    assert asked(remote, ("Remote-User", "anna")) == Person("anna", ())
+    assert found == SignedInUser("anna", ("staff", "dev", "ops"))
+    assert asked(remote, ("Remote-User", "anna")) == SignedInUser("anna", ())
 
 
 @pytest.mark.parametrize("remote", ["10.0.0.6", "192.168.2.1", "127.0.0.1", "::1", "fd00:0:0:1::1", "::ffff:10.0.0.6"])
 def test_nobody_else_does(remote: str) -> None:
-    with pytest.raises(Problem, match=f"does not count from {remote}: .* auth-proxy-from") as caught:
+    with pytest.raises(HttpError, match=f"does not count from {remote}: .* auth-proxy-from") as caught:
         asked(remote, ("Remote-User", "anna"), ("X-Forwarded-For", "10.0.0.5"))
     assert caught.value.status == 401
     assert asked(remote) is None
@@ -47,7 +47,7 @@ def test_nobody_else_does(remote: str) -> None:
 
 def test_a_header_that_the_proxy_has_passed_on_does_not_count() -> None:
     for header in ("Remote-User", "Remote-Groups"):
-        with pytest.raises(Problem, match="let it remove that"):
+        with pytest.raises(HttpError, match="let it remove that"):
             asked("10.0.0.5", ("Remote-User", "anna"), ("Remote-Groups", "a"), (header, "admin"))
 
 
@@ -57,7 +57,7 @@ def test_without_the_setting_no_header_names_a_person() -> None:
 
 @given(st.text(max_size=300))
 def test_names_are_short_and_printable(text: str) -> None:
-    with suppress(Problem):
+    with suppress(HttpError):
         found = asked("10.0.0.5", ("Remote-User", text))
         assert found is None or (0 < len(found.name) <= 200 and found.name.isprintable())
 
@@ -90,7 +90,7 @@ def test_people_who_sign_in_protect_an_open_api() -> None:
     assert "open to other machines" in settings_error(http_addr=":8080")
     login = {"oidc_issuer": "https://login.example.com/", "oidc_client_id": "dkron"}
     opened = Settings.model_validate({"server": True, "http_addr": ":8080", **login})
-    assert opened.demands_sign_in
+    assert opened.requires_authentication
     assert opened.oidc_issuer.endswith("/")
     proxy = {"auth_proxy_header": "Remote-User", "auth_proxy_from": ["10.0.0.5"]}
-    assert Settings.model_validate({"server": True, "http_addr": ":8080", **proxy}).demands_sign_in
+    assert Settings.model_validate({"server": True, "http_addr": ":8080", **proxy}).requires_authentication

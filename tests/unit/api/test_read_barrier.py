@@ -12,8 +12,8 @@ from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import HistoryError, Query
-from dkronpy.storage.store.contract import Event
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
+from dkronpy.storage.store.contract import StoreEvent
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.virtual_time import run
@@ -39,7 +39,7 @@ class LaggingHistory(MemoryHistory):
 
 def store_and_remove(mirror):
     for value in (encode(RunRecord((RUN,))), None):
-        mirror._apply([Event(KEYS.run(RUN.job, RUN.group), value, mirror.revision + 1)])
+        mirror._apply([StoreEvent(KEYS.run(RUN.job, RUN.group), value, mirror.revision + 1)])
 
 
 async def follower():
@@ -55,7 +55,9 @@ async def test_the_run_is_found() -> None:
     assert await reader.get(RUN.key) == RUN
 
 
-@pytest.mark.parametrize("query", [Query(), Query(job="report"), Query(jobs=frozenset({"other", "report"}))])
+@pytest.mark.parametrize(
+    "query", [ExecutionQuery(), ExecutionQuery(job="report"), ExecutionQuery(jobs=frozenset({"other", "report"}))]
+)
 async def test_the_run_is_listed(query) -> None:
     reader, _, _ = await follower()
     assert await reader.page(query, limit=10) == ([RUN], None)
@@ -63,7 +65,7 @@ async def test_the_run_is_listed(query) -> None:
 
 async def test_the_run_is_counted() -> None:
     reader, _, _ = await follower()
-    assert await reader.count(Query(job="report")) == 1
+    assert await reader.count(ExecutionQuery(job="report")) == 1
 
 
 async def test_a_run_that_leaves_the_store_during_a_request_has_its_output() -> None:
@@ -73,9 +75,9 @@ async def test_a_run_that_leaves_the_store_during_a_request_has_its_output() -> 
 
 async def test_only_reads_of_that_job_wait_and_they_wait_together() -> None:
     reader, _, history = await follower()
-    await reader.count(Query(job="other"))
+    await reader.count(ExecutionQuery(job="other"))
     assert history.catch_ups == 0
-    assert await asyncio.gather(*(reader.count(Query(job="report")) for _ in range(3))) == [1, 1, 1]
+    assert await asyncio.gather(*(reader.count(ExecutionQuery(job="report")) for _ in range(3))) == [1, 1, 1]
     assert history.catch_ups == 1
 
 
@@ -85,7 +87,7 @@ def test_a_history_that_does_not_catch_up_delays_only_one_read(delay, broken) ->
         reader, mirror, history = await follower()
         history.delay, history.broken = delay, broken
         for _ in range(3):
-            assert await reader.count(Query()) == 0
+            assert await reader.count(ExecutionQuery()) == 0
             store_and_remove(mirror)
         assert history.catch_ups == 1
 

@@ -12,9 +12,9 @@ from aiohttp.test_utils import make_mocked_request
 
 from dkronpy.api.base.parameters import Deferred, PathText
 from dkronpy.api.base.query import Alias, QueryBoolean, QueryEntries, QueryFlag, QueryTime, integer
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 
 
 class Filters(msgspec.Struct):
@@ -24,7 +24,7 @@ class Filters(msgspec.Struct):
 
 
 class Things(Resource):
-    @route("POST /things/{thing}", Need.EDIT, status=201)
+    @route("POST /things/{thing}", Permission.EDIT, status=201)
     async def create(
         self,
         request: web.Request,
@@ -60,7 +60,7 @@ async def test_arguments_are_converted_or_get_their_defaults(query: str, expecte
     ("query", "field"), [("?limit=0&late=x&from=x", "from"), ("?limit=0&late=x", "limit"), ("?late=x", "late")]
 )
 async def test_arguments_are_checked_in_order_and_deferred_ones_last(query: str, field: str) -> None:
-    with pytest.raises(Problem) as caught:
+    with pytest.raises(HttpError) as caught:
         await send(query)
     assert (caught.value.status, [error.field for error in caught.value.errors]) == (400, [field])
 

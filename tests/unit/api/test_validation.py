@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.jobs.validation import checked_job, merge, merged, warnings_of
+from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, merge_patch, validate_job
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.values.fields import SpecError
 from tests.support.mentions import Mentions
 
@@ -44,14 +44,14 @@ SECOND = 1_000_000_000
     ],
 )
 def test_merge_examples_of_the_rfc(target: Any, patch: Any, result: Any) -> None:
-    assert merge(target, patch) == result
+    assert merge_patch(target, patch) == result
 
 
 @given(st.dictionaries(st.sampled_from(["owner", "schedule", "displayname"]), st.text("ab", max_size=3)))
 def test_merging_the_same_values_changes_nothing(fields: dict[str, str]) -> None:
-    job = checked_job({**JOB, **fields, "schedule": "@manually"}, now=0)
-    for patch in (job.document(), {}):
-        assert checked_job(merged(job, patch), now=0) == job
+    job = validate_job({**JOB, **fields, "schedule": "@manually"}, now=0)
+    for patch in (job.to_document(), {}):
+        assert validate_job(apply_job_patch(job, patch), now=0) == job
 
 
 @pytest.mark.parametrize(
@@ -70,28 +70,28 @@ def test_recognises_schedules_in_the_past(schedule: str, now: int, past: bool) -
     data = {**JOB, "schedule": schedule}
     if past:
         with pytest.raises(SpecError, match="past"):
-            checked_job(data, now=now)
-        old = checked_job(data, now=0)
-        assert checked_job({**data, "owner": "me"}, now=now, old=old).owner == "me"
+            validate_job(data, now=now)
+        old = validate_job(data, now=0)
+        assert validate_job({**data, "owner": "me"}, now=now, old=old).owner == "me"
         with pytest.raises(SpecError, match="past"):
-            checked_job({**data, "timezone": "UTC"}, now=now, old=old)
+            validate_job({**data, "timezone": "UTC"}, now=now, old=old)
     else:
-        checked_job(data, now=now)
+        validate_job(data, now=now)
 
 
 def test_processors_are_checked_when_they_are_written() -> None:
     unknown = {**JOB, "processors": {"kafka": {"topic": "a"}}}
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
-        checked_job(unknown, now=0)
-    stored = checked_job(unknown, now=0, restoring=True)
-    assert checked_job(merged(stored, {"owner": "me"}), now=0, old=stored).owner == "me"
+        validate_job(unknown, now=0)
+    stored = validate_job(unknown, now=0, restoring=True)
+    assert validate_job(apply_job_patch(stored, {"owner": "me"}), now=0, old=stored).owner == "me"
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
-        checked_job(merged(stored, {"processors": {"kafka": {"topic": "b"}}}), now=0, old=stored)
+        validate_job(apply_job_patch(stored, {"processors": {"kafka": {"topic": "b"}}}), now=0, old=stored)
 
 
 def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
-    job = checked_job({**JOB, "timezone": "Europe/Berlin", "starts_at": "2027-01-01 09:00"}, now=0)
-    assert job.document()["starts_at"] == "2027-01-01T08:00:00Z"
+    job = validate_job({**JOB, "timezone": "Europe/Berlin", "starts_at": "2027-01-01 09:00"}, now=0)
+    assert job.to_document()["starts_at"] == "2027-01-01T08:00:00Z"
 
 
 @pytest.mark.parametrize(
@@ -124,23 +124,25 @@ def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
     ],
 )
 def test_warns_of_likely_mistakes_in_a_command(config: dict[str, Any], found: str | None) -> None:
-    warnings = warnings_of(checked_job({**JOB, "executor_config": config}, now=0))
+    warnings = find_warnings(validate_job({**JOB, "executor_config": config}, now=0))
     assert [message == Mentions(found or "") for _, message in warnings] == [True] * bool(found)
 
 
 @pytest.fixture
 def box() -> None:
     types = {"env": OptionType.MAP, "mem_limit": OptionType.SIZE, "command": OptionType.TEXT}
-    executors.learn(Description("box", options=tuple(Option(name, type) for name, type in types.items())))
+    executors.register_installed(
+        PluginDescription("box", options=tuple(PluginOption(name, type) for name, type in types.items()))
+    )
 
 
 @pytest.mark.usefixtures("box")
 def test_warns_of_mistakes_that_every_executor_makes_possible() -> None:
     config = {"command": "ls\N{NO-BREAK SPACE}-l $HOME | wc", "env": {"A": "$PATH"}, "mem_limit": 512}
-    job = checked_job({**JOB, "executor": "box", "executor_config": config}, now=0)
-    assert [(field, message[:10]) for field, message in warnings_of(job)] == [
+    job = validate_job({**JOB, "executor": "box", "executor_config": config}, now=0)
+    assert [(field, message[:10]) for field, message in find_warnings(job)] == [
         ("executor_config.env", "$PATH in t"),
         ("executor_config.mem_limit", "512B is le"),
         ("executor_config.command", "contains '"),
     ]
-    assert warnings_of(checked_job({**JOB, "executor": "external", "executor_config": config}, now=0)) == []
+    assert find_warnings(validate_job({**JOB, "executor": "external", "executor_config": config}, now=0)) == []

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.runs.logs import OPEN
+from dkronpy.cli.runs.logs import ACTIVE_STATES
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
 from tests.unit.cli.client.test_client import sse
 from tests.unit.cli.conftest import Dkron, mentions
@@ -23,7 +23,7 @@ def run_server(server: FakeServer, *looks: Any, success: bool = True) -> None:
     def answer(look: Any) -> Any:
         if not isinstance(look, list):
             return look
-        ended = bool(look) and not any(execution["state"] in OPEN for execution in look)
+        ended = bool(look) and not any(execution["state"] in ACTIVE_STATES for execution in look)
         run = make_run("a", 5, *look, state="ended" if ended else "running")
         return {**run, "success": ended and success}
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-from dkronpy.cli.base.terminal import width as cell_len
+from dkronpy.cli.base.terminal import measure_width
 from tests.support.outside.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -304,10 +304,11 @@ def test_wide_characters_and_narrow_terminals(
     for width in (30, 40, 60):
         monkeypatch.setenv("COLUMNS", str(width))
         lines = dkron("job", "list", "--format", "pretty").out.splitlines()
-        assert max(map(cell_len, lines)) <= width
+        assert max(map(measure_width, lines)) <= width
         assert "備份資料庫" in lines[2]
     starts = {
-        cell_len(line[: line.index(state)]) for line, state in zip(lines, ("STATE", "success", "never"), strict=True)
+        measure_width(line[: line.index(state)])
+        for line, state in zip(lines, ("STATE", "success", "never"), strict=True)
     }
     assert len(starts) == 1
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dkronpy.cli.base.terminal import parse_when, show_elapsed, show_relative
+from dkronpy.cli.base.terminal import format_elapsed, format_relative, parse_user_time
 
 NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)
 
@@ -24,37 +24,37 @@ NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)
     ],
 )
 def test_when(text: str, time: str) -> None:
-    assert parse_when(text, NOW) == time
+    assert parse_user_time(text, NOW) == time
 
 
 @pytest.mark.usefixtures("dkron")
 def test_a_time_without_offset_is_local() -> None:
-    assert parse_when("2026-11-20T02:30", NOW) == "2026-11-20T01:30:00Z"
-    assert parse_when("2026-07-20", NOW) == "2026-07-19T22:00:00Z"
+    assert parse_user_time("2026-11-20T02:30", NOW) == "2026-11-20T01:30:00Z"
+    assert parse_user_time("2026-07-20", NOW) == "2026-07-19T22:00:00Z"
 
 
 @pytest.mark.parametrize("text", ["", "yesterday", "5", "+", "2026-13-01T00:00Z", "999999999d", "2026", "\x00"])
 def test_invalid_times(text: str) -> None:
     with pytest.raises(ValueError, match="is not a time: write RFC 3339"):
-        parse_when(text, NOW)
+        parse_user_time(text, NOW)
 
 
 def test_relative() -> None:
     def at(seconds: float) -> str:
         return (NOW + timedelta(seconds=seconds)).isoformat()
 
-    assert [show_relative(at(seconds), NOW) for seconds in (-7200, -0.5, 0.5, 90)] == [
+    assert [format_relative(at(seconds), NOW) for seconds in (-7200, -0.5, 0.5, 90)] == [
         "2h ago",
         "now",
         "now",
         "in 1m 30s",
     ]
-    assert show_relative(None, NOW) == "-"
-    assert show_relative("2026-11-21T12:00:05.123456789Z", NOW) == "in 5.1s"
+    assert format_relative(None, NOW) == "-"
+    assert format_relative("2026-11-21T12:00:05.123456789Z", NOW) == "in 5.1s"
 
 
 def test_elapsed() -> None:
-    assert show_elapsed(None, None, NOW) == "-"
-    assert show_elapsed("2026-11-21T11:59:00Z", None, NOW) == "1m"
-    assert show_elapsed("2026-11-21T11:59:00Z", "2026-11-21T11:59:02Z", NOW) == "2s"
-    assert show_elapsed("2026-11-21T12:00:01Z", None, NOW) == "<1ms"  # clocks differ
+    assert format_elapsed(None, None, NOW) == "-"
+    assert format_elapsed("2026-11-21T11:59:00Z", None, NOW) == "1m"
+    assert format_elapsed("2026-11-21T11:59:00Z", "2026-11-21T11:59:02Z", NOW) == "2s"
+    assert format_elapsed("2026-11-21T12:00:01Z", None, NOW) == "<1ms"  # clocks differ

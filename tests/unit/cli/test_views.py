@@ -17,8 +17,8 @@ import pytest
 from dkronpy.cli.base import output
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.completion import SHELLS
-from dkronpy.cli.completion_scripts import grammar
-from dkronpy.cli.runs.stats import quantile, sparkline
+from dkronpy.cli.completion_scripts import walk_commands
+from dkronpy.cli.runs.stats import quantile, render_sparkline
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -73,9 +73,9 @@ def test_stats_of_some_jobs_and_without_runs(dkron: Dkron, server: FakeServer) -
 def test_quantiles_and_sparklines() -> None:
     assert [quantile([1, 2, 3, 4], part) for part in (0, 0.25, 0.5, 0.51, 1)] == [1, 1, 2, 3, 4]
     assert quantile([], 0.5) is None
-    assert sparkline([0, 1, 7.99, 8]) == "▁▂██"
-    assert sparkline([0, 0]) == "▁▁"
-    assert sparkline([]) == ""
+    assert render_sparkline([0, 1, 7.99, 8]) == "▁▂██"
+    assert render_sparkline([0, 0]) == "▁▁"
+    assert render_sparkline([]) == ""
 
 
 @pytest.fixture
@@ -261,7 +261,7 @@ def test_shell(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
 def test_completion_has_all_commands_and_options(dkron: Dkron, shell: str) -> None:
     result = dkron("completion", shell)
     assert (result.code, result.err) == (0, "")
-    for node in grammar(build_parser()):
+    for node in walk_commands(build_parser()):
         assert "/".join(node.path) in result.out or " ".join(node.path) in result.out
         for option in node.options:
             assert all(name.lstrip("-") in result.out for name in option.names)
@@ -392,7 +392,7 @@ def test_pager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         ("true", True),
     ):
         monkeypatch.setenv("PAGER", pager)
-        assert output.page("many lines\n" * 50_000) is used
+        assert output.show_in_pager("many lines\n" * 50_000) is used
     assert seen.read_text() == "many lines\n" * 50_000
 
 

@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dkronpy.cli.base.yaml_output import to_yaml
-from dkronpy.util.files.documents import parse
+from dkronpy.util.files.documents import parse_documents
 
 _JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
@@ -20,7 +20,7 @@ _JSON = st.recursive(
 @given(st.dictionaries(st.text(), _JSON))
 @example({"0E0": "1e3", "12:30": "on", "": "~", "010": "<<"})
 def test_yaml_round_trip(value: dict[str, Any]) -> None:
-    assert parse(to_yaml(value)) == [value]
+    assert parse_documents(to_yaml(value)) == [value]
 
 
 def test_several_lines_become_a_block() -> None:

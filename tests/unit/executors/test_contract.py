@@ -14,9 +14,9 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import parse_job
-from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginOption
 from dkronpy.executors import Command, Duration, Executor, ExecutorOptions, Failed, Size, found
 from dkronpy.executors.contract import missing_package
 from dkronpy.plugins.found import EXECUTORS, offered
@@ -53,13 +53,13 @@ class Count(Executor[CountOptions]):
 
 @pytest.fixture(autouse=True)
 def count(monkeypatch):
-    monkeypatch.setitem(found._OWN, "count", f"{__name__}:Count")
+    monkeypatch.setitem(found._BUILT_IN_CLASSES, "count", f"{__name__}:Count")
     found.installed()
 
 
 def test_fields_become_options():
-    options = {option.name: option for option in executors.known()["count"].options}
-    assert options["to"] == Option("to", OptionType.INTEGER, "How far to count.", required=True)
+    options = {option.name: option for option in executors.known_executors()["count"].options}
+    assert options["to"] == PluginOption("to", OptionType.INTEGER, "How far to count.", required=True)
     assert options["every"].type == OptionType.DURATION
     assert options["style"].choices == ("plain", "loud")
     assert options["atMost"].default == "1MB"
@@ -100,7 +100,7 @@ def test_a_map_may_be_written_as_variables_are(labels):
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):
-    ((path, text),) = executors.check("count", config)
+    ((path, text),) = executors.check_executor_config("count", config)
     assert path == f"executor_config.{field}"
     assert message in text
 
@@ -151,9 +151,9 @@ def test_no_package_can_stop_an_agent(monkeypatch, tmp_path, caplog):
 
 def started(config, executor="count", **order):
     """Start an execution as the runner does."""
-    data = msgspec.msgpack.encode(Order("j", 1, 1, "n", executor, config, **order))
+    data = msgspec.msgpack.encode(Dispatch("j", 1, 1, "n", executor, config, **order))
     own = {"count": f"{__name__}:Count"}
-    code = f"from dkronpy.executors import found, __main__; found._OWN |= {own}; raise SystemExit(__main__.main())"
+    code = f"from dkronpy.executors import found, __main__; found._BUILT_IN_CLASSES |= {own}; raise SystemExit(__main__.main())"
     process = subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=False)
     process.stdin.write(data)
     process.stdin.close()
@@ -194,7 +194,7 @@ def test_a_missing_executor():
 
 @pytest.mark.parametrize("text", ["sh -c 'date; ls'", '["sh","-c","date; ls"]'])
 def test_a_command_is_written_as_words_or_as_a_list(text):
-    values, _ = executors.known()["count"].read("", {"to": "1", "command": text})
+    values, _ = executors.known_executors()["count"].parse_options("", {"to": "1", "command": text})
     assert values["command"] == ("sh", "-c", "date; ls")
 
 

@@ -7,14 +7,14 @@ import re
 import pytest
 from botocore.exceptions import ClientError, NoCredentialsError
 
-from dkronpy.core.model.auth.roles import Access, Level, Role, refusals
+from dkronpy.core.model.auth.roles import Access, Role, RoleLevel, find_refusals
 from dkronpy.core.model.job import parse_job
-from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options import executors
 from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.ecs.aws import AwsError
 from dkronpy.executors.ecs.options import EcsOptions
-from dkronpy.executors.ecs.task import run_request, task_end
+from dkronpy.executors.ecs.task import build_run_request, get_task_result
 
 found.installed()
 NAMED = {"taskdefName": "report"}
@@ -28,7 +28,7 @@ DEFINITION = {
 def request(context=None, **config):
     job = parse_job({"name": "a", "schedule": "@daily", "executor": "ecs", "executor_config": NAMED | config})
     options, _ = found.read("ecs", found.find("ecs"), job.executor_config)
-    return run_request(options, context or Context("a", "1", "n", {}), DEFINITION)
+    return build_run_request(options, context or Context("a", "1", "n", {}), DEFINITION)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def request(context=None, **config):
     ],
 )
 def test_invalid_options(config, field, message):
-    ((where, what),) = executors.check("ecs", config)
+    ((where, what),) = executors.check_executor_config("ecs", config)
     assert where == f"executor_config.{field}"
     assert message in what
 
@@ -124,7 +124,7 @@ def test_an_unclear_container(config):
 def test_which_container_decides(codes, service, exit_code):
     containers = [{"name": name, "exitCode": code} for name, code in zip(("main", "proxy", "init"), codes, strict=True)]
     task = {"stopCode": "EssentialContainerExited", "containers": containers}
-    assert task_end(task, DEFINITION, service) == (exit_code, "")
+    assert get_task_result(task, DEFINITION, service) == (exit_code, "")
 
 
 @pytest.mark.parametrize(
@@ -139,14 +139,14 @@ def test_which_container_decides(codes, service, exit_code):
 )
 def test_what_the_exit_code_does_not_say(why, main, end):
     containers = [{"name": "main", **main}, {"name": "proxy", "exitCode": 0}]
-    result = task_end({"stopCode": why, "stoppedReason": "so", "containers": containers}, DEFINITION, "")
+    result = get_task_result({"stopCode": why, "stoppedReason": "so", "containers": containers}, DEFINITION, "")
     assert result.exit_code == end[0]
     assert result.problem.endswith(end[1])
     assert result.problem.count(":") == end[1].count(":")  # no further reason
 
 
 def test_a_task_without_containers_has_failed():
-    result = task_end({}, DEFINITION, "")
+    result = get_task_result({}, DEFINITION, "")
     assert result.exit_code == 1
     assert "no reason" in result.problem
 
@@ -154,7 +154,7 @@ def test_a_task_without_containers_has_failed():
 def test_a_node_without_credentials():
     error = AwsError("ecs:RunTask", NoCredentialsError())
     assert re.match(r"ecs:RunTask: .*no credentials.*role", str(error))
-    assert not error.passing
+    assert not error.is_transient
 
 
 def test_wrong_credentials_are_called_so():
@@ -166,7 +166,7 @@ def test_wrong_credentials_are_called_so():
 def test_limits_only_allow_it_by_name():
     job = parse_job({"name": "a", "schedule": "@daily", "executor": "ecs", "executor_config": NAMED})
     for allowed, refused in ((("*",), ["executor"]), (("ecs",), [])):
-        access = Access((Role("team", Level.EDITOR, users=("team",), executors=allowed),))
-        assert [field for field, _ in refusals(access, None, job)] == refused
-    assert Limits(users=("team",)).executor_refusal("ecs").endswith("allow-executors must name ecs")
-    assert not Limits(users=("team",), executors=("ecs",)).executor_refusal("ecs")
+        access = Access((Role("team", RoleLevel.EDITOR, users=("team",), executors=allowed),))
+        assert [field for field, _ in find_refusals(access, None, job)] == refused
+    assert NodeLimits(users=("team",)).executor_refusal("ecs").endswith("allow-executors must name ecs")
+    assert not NodeLimits(users=("team",), executors=("ecs",)).executor_refusal("ecs")

@@ -39,10 +39,12 @@ def test_dkron_s_texts_stay_as_they_are():
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):
-    ((path, text),) = executors.check("gcppubsub", {"project": "p", "topic": "t", **config})
+    ((path, text),) = executors.check_executor_config("gcppubsub", {"project": "p", "topic": "t", **config})
     assert path == f"executor_config.{field}"
     assert message in text
 
 
 def test_a_secret_is_checked_later():
-    assert not executors.check("gcppubsub", {"project": "p", "topic": "t", "data": "{{secret: message}}"})
+    assert not executors.check_executor_config(
+        "gcppubsub", {"project": "p", "topic": "t", "data": "{{secret: message}}"}
+    )

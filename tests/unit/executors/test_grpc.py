@@ -49,6 +49,6 @@ def test_dkron_s_texts_stay_as_they_are():
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):
-    ((path, text),) = executors.check("grpc", {"url": URL, **config})
+    ((path, text),) = executors.check_executor_config("grpc", {"url": URL, **config})
     assert path == f"executor_config.{field}"
     assert message in text

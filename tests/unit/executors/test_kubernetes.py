@@ -14,9 +14,16 @@ from dkronpy.core.options import executors
 from dkronpy.executors import found
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.executors.kubernetes.following import LEASE, Following, deadline, from_image, manifest, new_name
+from dkronpy.executors.kubernetes.monitor import (
+    DEADLINE_LEASE_SECONDS,
+    KubernetesJobMonitor,
+    build_image_template,
+    build_manifest,
+    compute_deadline,
+    make_job_name,
+)
 from dkronpy.executors.kubernetes.options import KubernetesOptions, read_template
-from dkronpy.executors.kubernetes.pod import End, Position
+from dkronpy.executors.kubernetes.pod import PodLogCursor, PodResult
 from dkronpy.util.kubernetes import client
 
 found.installed()
@@ -29,8 +36,8 @@ POD = "containers: [{name: a, image: i}]"
 def job(template="", **options):
     options = KubernetesOptions(template=template, **options)
     context = CONTEXT._replace(env={**CONTEXT.env, **options.env, **CONTEXT.overrides})
-    made = read_template(template) if template else from_image(options)
-    return manifest(options, context, made, "dkron-x", {"dkronpy/spool": "s"})
+    made = read_template(template) if template else build_image_template(options)
+    return build_manifest(options, context, made, "dkron-x", {"dkronpy/spool": "s"})
 
 
 def variables(container):
@@ -117,7 +124,7 @@ def test_modes_are_octal():
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):
-    ((path, text),) = executors.check("kubernetes", config)
+    ((path, text),) = executors.check_executor_config("kubernetes", config)
     assert path == f"executor_config.{field}"
     assert message in text
 
@@ -130,15 +137,15 @@ def test_an_object_becomes_a_template():
 
 def test_kubernetes_ends_a_job_that_nobody_follows():
     template = read_template(POD)
-    assert deadline(KubernetesOptions(image="a"), template, 1000.5) == 1001 + LEASE
-    assert deadline(KubernetesOptions(image="a", timeout=60, kill_grace=10), template, 1000) == 130
-    assert deadline(KubernetesOptions(image="a"), template._replace(deadline=5), 0) == 5
+    assert compute_deadline(KubernetesOptions(image="a"), template, 1000.5) == 1001 + DEADLINE_LEASE_SECONDS
+    assert compute_deadline(KubernetesOptions(image="a", timeout=60, kill_grace=10), template, 1000) == 130
+    assert compute_deadline(KubernetesOptions(image="a"), template._replace(deadline=5), 0) == 5
 
 
 def test_names_fit_into_labels():
-    assert new_name("Nightly_report", "x") == "dkron-nightly-report-x"
-    assert len(new_name("a" * 64, "0123456789")) <= 63
-    assert new_name("__", "x") == "dkron-x"
+    assert make_job_name("Nightly_report", "x") == "dkron-nightly-report-x"
+    assert len(make_job_name("a" * 64, "0123456789")) <= 63
+    assert make_job_name("__", "x") == "dkron-x"
 
 
 def pod(phase="Pending", *states, **status):
@@ -159,19 +166,19 @@ def over(code, **more):
     [
         (pod(), None),
         (pod("Running", {"running": {}}), None),
-        (pod("Succeeded", over(0)), End(0)),
-        (pod("Failed", over(3)), End(3)),
-        (pod("Running", over(0), {"running": {}}), End(0)),  # a container that the cluster has added
-        (pod("Failed", over(1, finishedAt="2"), over(2, finishedAt="1")), End(2)),
-        (pod("Failed", over(137, reason="OOMKilled")), End(137, "container a: OOMKilled")),
+        (pod("Succeeded", over(0)), PodResult(0)),
+        (pod("Failed", over(3)), PodResult(3)),
+        (pod("Running", over(0), {"running": {}}), PodResult(0)),  # a container that the cluster has added
+        (pod("Failed", over(1, finishedAt="2"), over(2, finishedAt="1")), PodResult(2)),
+        (pod("Failed", over(137, reason="OOMKilled")), PodResult(137, "container a: OOMKilled")),
         (
             pod("Failed", reason="Evicted", message="The node was low on resource: memory. "),
-            End(1, "the pod failed: Evicted: The node was low on resource: memory."),
+            PodResult(1, "the pod failed: Evicted: The node was low on resource: memory."),
         ),
     ],
 )
 def test_the_end_of_a_pod(found, end):
-    assert pods.end(found, ["a"]) == end
+    assert pods.get_pod_result(found, ["a"]) == end
 
 
 class Recorded:
@@ -193,7 +200,7 @@ class Recorded:
 
     async def end(self):
         made = {"metadata": {"name": "j", "uid": "1", "namespace": "n"}, "spec": {"template": {"spec": {}}}}
-        return await Following(self, made, 600, lambda _age: 0).end()
+        return await KubernetesJobMonitor(self, made, 600, lambda _age: 0).wait_for_result()
 
 
 def condition(kind, reason=""):
@@ -215,13 +222,15 @@ async def test_the_job_decides_if_its_pod_was_never_seen(conditions, code, probl
 
 
 async def test_a_pod_that_is_seen_late_gives_its_exit_code():
-    assert await Recorded(condition("Failed", "BackoffLimitExceeded"), [], [pod("Failed", over(3))]).end() == End(3)
+    assert await Recorded(condition("Failed", "BackoffLimitExceeded"), [], [pod("Failed", over(3))]).end() == PodResult(
+        3
+    )
 
 
 async def test_a_second_pod_does_not_take_the_place_of_the_first():
     second = pod("Failed", over(3)) | {"metadata": {"name": "o", "uid": "2"}}
     updates = [pod("Running", {"running": {}})], [second, pod("Succeeded", over(0))]
-    assert await Recorded([], *updates).end() == End(0)
+    assert await Recorded([], *updates).end() == PodResult(0)
 
 
 @pytest.mark.parametrize(("statuses", "seconds"), [((403,), 10), ((0, 403), 60), ((403, 503, 403), 60)])
@@ -269,13 +278,13 @@ def waiting(reason, message=""):
     ],
 )
 def test_why_a_pod_does_not_start(found, text, hopeless):
-    message, is_permanent = pods.trouble(found)
+    message, is_permanent = pods.find_start_problem(found)
     assert re.search(text, message)
     assert is_permanent == hopeless
 
 
 def test_a_pod_that_is_about_to_start_has_no_trouble():
-    assert pods.trouble(pod("Pending", waiting("ContainerCreating"))) is None
+    assert pods.find_start_problem(pod("Pending", waiting("ContainerCreating"))) is None
 
 
 def lines(*numbers):
@@ -294,18 +303,18 @@ def lines(*numbers):
     ],
 )
 def test_each_line_of_a_log_is_new_once(first, again, new):
-    position = Position()
-    assert position.again() == {}
+    position = PodLogCursor()
+    assert position.resume_query() == {}
     for line in lines(*first):
-        assert position.new(line)
-    query = position.again()
+        assert position.accept_line(line)
+    query = position.resume_query()
     assert query == ({"sinceTime": f"2026-12-21T10:00:{first[-1] // 10:02}Z"} if first else {})
-    found = [text for line in lines(*again) if (text := position.new(line)) is not None]
+    found = [text for line in lines(*again) if (text := position.accept_line(line)) is not None]
     assert b"".join(found).decode().split() == new.split()
 
 
 def test_a_message_about_the_log_is_kept():
-    assert Position().new(b"unable to retrieve container logs\n") == b"unable to retrieve container logs\n"
+    assert PodLogCursor().accept_line(b"unable to retrieve container logs\n") == b"unable to retrieve container logs\n"
 
 
 def test_a_connection_whose_other_side_is_gone_ends_within_a_minute():

@@ -32,7 +32,7 @@ def installed():
     ],
 )
 def test_valid_options(executor, config):
-    assert not executors.check(executor, config)
+    assert not executors.check_executor_config(executor, config)
 
 
 @pytest.mark.parametrize(
@@ -71,6 +71,6 @@ def test_valid_options(executor, config):
     ],
 )
 def test_problems_name_the_option_and_the_fix(executor, config, field, message):
-    ((path, text),) = executors.check(executor, config)
+    ((path, text),) = executors.check_executor_config(executor, config)
     assert path == f"executor_config.{field}"
     assert message in text

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.sql import executor
-from dkronpy.executors.sql.executor import FORMATS, Check, Sql, SqlOptions, parse_condition
+from dkronpy.executors.sql.executor import ROW_FORMATTERS, FailConditionCheck, Sql, SqlOptions, parse_condition
 
 ROWS = [
     (1, "a", None, b"\x00\xff", Decimal("1.50")),
@@ -39,29 +39,29 @@ COLUMNS = ["id", "name", "ok", "data", "price"]
     ],
 )
 def test_conditions(condition, value, met):
-    assert parse_condition(condition).met_by(value) is met
+    assert parse_condition(condition).is_met_by(value) is met
 
 
 def test_a_value_that_is_no_number_fails():
     with pytest.raises(Failed, match=r"fail_if: n.*'many'.*5"):
-        parse_condition("n > 5").met_by("many")
+        parse_condition("n > 5").is_met_by("many")
 
 
 def test_any_row_can_meet_a_condition():
-    check = Check("ID > 5", COLUMNS)
-    check.see(ROWS)
-    assert check.result(2) == "fail_if: ID is 20"
-    assert Check("id > 50", COLUMNS).result(2) == ""
+    check = FailConditionCheck("ID > 5", COLUMNS)
+    check.scan(ROWS)
+    assert check.find_problem(2) == "fail_if: ID is 20"
+    assert FailConditionCheck("id > 50", COLUMNS).find_problem(2) == ""
 
 
 def test_the_number_of_rows():
-    assert Check("rows > 0", COLUMNS).result(2) == "fail_if: rows is 2"
-    assert Check("rows = 0", COLUMNS).result(2) == ""
+    assert FailConditionCheck("rows > 0", COLUMNS).find_problem(2) == "fail_if: rows is 2"
+    assert FailConditionCheck("rows = 0", COLUMNS).find_problem(2) == ""
 
 
 def test_a_column_that_is_missing():
     with pytest.raises(Failed, match=r"column total.*id, name"):
-        Check("total > 5", COLUMNS)
+        FailConditionCheck("total > 5", COLUMNS)
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ async def test_a_missing_driver(monkeypatch):
 
 
 def written(format, rows=ROWS):
-    return FORMATS[format](COLUMNS).write(rows)
+    return ROW_FORMATTERS[format](COLUMNS).write(rows)
 
 
 def test_a_table():

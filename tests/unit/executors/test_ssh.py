@@ -6,20 +6,20 @@ import pytest
 
 from dkronpy.executors import found
 from dkronpy.executors.ssh.executor import Ssh
-from dkronpy.executors.ssh.options import Address, parse_address
+from dkronpy.executors.ssh.options import SshAddress, parse_address
 
 
 @pytest.mark.parametrize(
     ("text", "address"),
     [
-        ("db1", Address("db1")),
-        ("root@db1", Address("db1", None, "root")),
-        ("root@db1.example.com:2222", Address("db1.example.com", 2222, "root")),
-        ("me@example.com@db1", Address("db1", None, "me@example.com")),
-        ("::1", Address("::1")),
-        ("root@fe80::1", Address("fe80::1", None, "root")),
-        ("[::1]:2222", Address("::1", 2222)),
-        ("[::1]", Address("::1")),
+        ("db1", SshAddress("db1")),
+        ("root@db1", SshAddress("db1", None, "root")),
+        ("root@db1.example.com:2222", SshAddress("db1.example.com", 2222, "root")),
+        ("me@example.com@db1", SshAddress("db1", None, "me@example.com")),
+        ("::1", SshAddress("::1")),
+        ("root@fe80::1", SshAddress("fe80::1", None, "root")),
+        ("[::1]:2222", SshAddress("::1", 2222)),
+        ("[::1]", SshAddress("::1")),
     ],
 )
 def test_addresses(text, address):

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.runner.directories import KEPT, Directories, read_return_data
+from dkronpy.runner.directories import MAX_DIRECTORIES_PER_JOB, RunDirectories, read_return_data
 
 
 @pytest.mark.parametrize(
@@ -32,8 +32,8 @@ def test_a_value_that_yaml_can_not_convert(tmp_path: Path, text: str, problem: s
 @pytest.fixture
 def job(tmp_path: Path) -> Iterator[Path]:
     """A job's directory, with three executions too many."""
-    job = Directories(tmp_path).of_job("job")
-    for number in range(1, KEPT + 4):
+    job = RunDirectories(tmp_path).job_path("job")
+    for number in range(1, MAX_DIRECTORIES_PER_JOB + 4):
         (job / f"{number}-1-n").mkdir(parents=True)
     yield job
     subprocess.run(["rm", "-r", job], check=True)  # unlike Python, it deletes any depth
@@ -53,7 +53,7 @@ def test_pruning_continues_after_what_it_can_not_delete(tmp_path: Path, job: Pat
     nest(job / "1-1-n", sys.getrecursionlimit())
     (job / "2-1-n").rmdir()
     (job / "2-1-n").touch()
-    Directories(tmp_path).prune("job", ())
+    RunDirectories(tmp_path).prune("job", ())
     assert [name for name in ("1-1-n", "2-1-n", "3-1-n", "4-1-n") if (job / name).exists()] == [
         "1-1-n",
         "2-1-n",
@@ -65,12 +65,12 @@ def test_pruning_continues_after_what_it_can_not_delete(tmp_path: Path, job: Pat
 def test_pruning_leaves_the_jobs_own_files(tmp_path: Path, job: Path):
     (job / "cache").mkdir()
     (job / "latest").symlink_to("1-1-n")
-    Directories(tmp_path).prune("job", ())
-    assert len(os.listdir(job)) == KEPT + 2
+    RunDirectories(tmp_path).prune("job", ())
+    assert len(os.listdir(job)) == MAX_DIRECTORIES_PER_JOB + 2
     assert (job / "cache").is_dir()
 
 
 def test_pruning_a_job_whose_directory_is_a_file(tmp_path: Path):
     (tmp_path / "runs").mkdir()
     (tmp_path / "runs" / "job").touch()
-    Directories(tmp_path).prune("job", ())
+    RunDirectories(tmp_path).prune("job", ())

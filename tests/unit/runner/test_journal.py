@@ -13,22 +13,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.runner.journal import (
-    LONGEST_ERROR,
-    ROOM_FOR_END,
+    MAX_ERROR_CHARS,
+    RESERVED_BYTES_PER_EXECUTION,
     Accepted,
     Acked,
+    AcknowledgedExecutions,
     Exited,
     Finished,
     Journal,
-    Memory,
+    JournalRecord,
     Opened,
-    Record,
     Spawned,
     Stopping,
-    read,
+    read_records,
 )
 from dkronpy.runner.spool import spool_name
 from dkronpy.runner.system.process import MainProcess
@@ -40,7 +40,7 @@ def accepted(number: int) -> Accepted:
     return Accepted(f"{number:032x}", ("job", number, 1, "node"), 5, True, 0, 10, 0)
 
 
-def reopened(path: Path) -> list[Record]:
+def reopened(path: Path) -> list[JournalRecord]:
     journal = Journal(path)
     try:
         return list(journal.replay())
@@ -54,7 +54,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def test_appended_records_are_replayed(path: Path):
-    ended = Ended(KEY, State.FAILED, 1, 2, 3, "why", 4, "hash", 4, b"", usage=Usage(5, None))
+    ended = ExecutionEnded(KEY, State.FAILED, 1, 2, 3, "why", 4, "hash", 4, b"", usage=Usage(5, None))
     records = [
         Opened("boot", 1),
         accepted(1),
@@ -128,10 +128,10 @@ async def test_concurrent_callers_share_one_sync(path: Path, monkeypatch: pytest
 
     async def write(number: int) -> None:
         journal.append([accepted(number)])
-        await journal.durable()
+        await journal.wait_until_durable()
 
     await asyncio.gather(*map(write, range(50)))
-    await journal.durable()
+    await journal.wait_until_durable()
     assert 1 <= len(synced) <= 2
     journal.close()
 
@@ -144,7 +144,7 @@ async def test_after_a_failed_sync_no_records_are_accepted(path: Path, monkeypat
     journal.append([accepted(1)])
     monkeypatch.setattr(os, "fdatasync", fail)
     with pytest.raises(OSError, match="Input/output error"):
-        await journal.durable()
+        await journal.wait_until_durable()
     monkeypatch.undo()
     with pytest.raises(OSError, match="journal"):
         journal.append([accepted(2)])
@@ -163,7 +163,7 @@ async def test_the_next_append_raises_a_disk_error_that_no_caller_saw(path: Path
 
     monkeypatch.setattr(os, "fdatasync", fail)
     journal.append([accepted(1)])
-    waiting = asyncio.create_task(journal.durable())
+    waiting = asyncio.create_task(journal.wait_until_durable())
     await asyncio.to_thread(started.wait, 60)
     syncing = journal._syncing
     waiting.cancel()
@@ -181,7 +181,7 @@ async def test_the_next_append_raises_a_disk_error_that_no_caller_saw(path: Path
 
 def test_room_for_the_end_is_reserved_with_the_order(path: Path, monkeypatch: pytest.MonkeyPatch):
     journal = Journal(path)
-    journal.append(map(accepted, range(1000)), room=1000 * ROOM_FOR_END)
+    journal.append(map(accepted, range(1000)), room=1000 * RESERVED_BYTES_PER_EXECUTION)
 
     def full(*_: object) -> None:
         raise OSError(28, "No space left on device")
@@ -189,11 +189,11 @@ def test_room_for_the_end_is_reserved_with_the_order(path: Path, monkeypatch: py
     monkeypatch.setattr(os, "posix_fallocate", full)
     with pytest.raises(OSError, match="No space"):
         journal.append([accepted(1)], room=1 << 30)
-    longest, usage = "\U0001f600" * LONGEST_ERROR, Usage(2**63, 2**63)
+    longest, usage = "\U0001f600" * MAX_ERROR_CHARS, Usage(2**63, 2**63)
     for number in range(1000):
         key = ("x" * 64, 2**63 - 1, 1000, "n" * 255)
         run = f"{number:032x}"
-        ended = Ended(key, State.TIMED_OUT, 2**63, 2**63, 255, longest, 2**60, "f" * 64, 2**60, usage=usage)
+        ended = ExecutionEnded(key, State.TIMED_OUT, 2**63, 2**63, 255, longest, 2**60, "f" * 64, 2**60, usage=usage)
         ended = msgspec.structs.replace(ended, cause=f"{'/' * 120} on {key[3]} can't be reached")
         for record in (
             Spawned(run, 2**63, MainProcess(2**22, 2**63, 2**63), 2**63, 2**63),
@@ -209,7 +209,7 @@ def test_room_for_the_end_is_reserved_with_the_order(path: Path, monkeypatch: py
 
 def test_compaction_shrinks_the_file(path: Path):
     journal = Journal(path)
-    while not journal.bulky:
+    while not journal.needs_compaction:
         journal.append(map(accepted, range(1000)))
     journal.compact([], room=0)
     journal.close()
@@ -219,31 +219,31 @@ def test_compaction_shrinks_the_file(path: Path):
 def test_a_journal_can_be_read_while_its_runner_writes(path: Path):
     journal = Journal(path)
     journal.append([accepted(1), accepted(2)])
-    assert list(read(path)) == [accepted(1), accepted(2)]
-    records = read(path)
+    assert list(read_records(path)) == [accepted(1), accepted(2)]
+    records = read_records(path)
     assert next(records) == accepted(1)
     journal.compact([accepted(2), accepted(3)], room=0)
     journal.append([accepted(4)])
     assert list(records) == [accepted(2)]
-    assert list(read(path)) == [accepted(2), accepted(3), accepted(4)]
+    assert list(read_records(path)) == [accepted(2), accepted(3), accepted(4)]
     end = journal._end
     journal.append([accepted(5)])
     with path.open("r+b") as file:  # a half-written record
         file.seek(end + 20)
         file.write(bytes(100))
-    assert list(read(path)) == [accepted(2), accepted(3), accepted(4)]
+    assert list(read_records(path)) == [accepted(2), accepted(3), accepted(4)]
     journal.close()
 
 
 async def test_a_compacted_journal_has_the_given_records_and_takes_more(path: Path):
     journal = Journal(path)
-    assert not journal.bulky
-    while not journal.bulky:
+    assert not journal.needs_compaction
+    while not journal.needs_compaction:
         journal.append(map(accepted, range(1000)))
-    journal.compact([accepted(7)], room=ROOM_FOR_END)
-    assert not journal.bulky
+    journal.compact([accepted(7)], room=RESERVED_BYTES_PER_EXECUTION)
+    assert not journal.needs_compaction
     journal.append([accepted(8)])
-    await asyncio.wait_for(journal.durable(), 10)
+    await asyncio.wait_for(journal.wait_until_durable(), 10)
     journal.close()
     assert reopened(path) == [accepted(7), accepted(8)]
 
@@ -266,19 +266,19 @@ def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.M
 
 
 def test_the_memory_knows_recent_executions_and_forgets_old_ones():
-    memory = Memory(keep=100)
+    memory = AcknowledgedExecutions(keep=100)
     first = [spool_name(("job", number, 1, "node")) for number in range(70_000)]
     memory.add(dict.fromkeys(first, State.SUCCESS), 1000)
     states = (State.SUCCESS, State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST)
     later = {spool_name(("job", number, 2, "node")): state for number, state in enumerate(states)}
     memory.add(later, 1050)
-    restored = Memory(keep=100)
+    restored = AcknowledgedExecutions(keep=100)
     for record in memory.records():
         restored.restore(record)
     for known in (memory, restored):
-        assert {known.state(run) for run in first[::1000]} == {State.SUCCESS}
-        assert {run: known.state(run) for run in later} == later
-        assert known.state(spool_name(("job", 1, 3, "node"))) is None
+        assert {known.find_state(run) for run in first[::1000]} == {State.SUCCESS}
+        assert {run: known.find_state(run) for run in later} == later
+        assert known.find_state(spool_name(("job", 1, 3, "node"))) is None
     memory.add({}, 1101)
-    assert {memory.state(run) for run in first[::1000]} == {None}
-    assert {run: memory.state(run) for run in later} == later
+    assert {memory.find_state(run) for run in first[::1000]} == {None}
+    assert {run: memory.find_state(run) for run in later} == later

@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.runner.secret_values import Mask
+from dkronpy.runner.secret_values import SecretMask
 
 KEY = "-----BEGIN KEY-----\nMIIEowIBAAKCAQEA\n  fa17\n}\n-----END KEY-----\n"
 
 
 def masked(output: bytes, *secrets: str, at_once: int = 1) -> bytes:
     """Feed the output in pieces, and return what is shown."""
-    mask = Mask(secrets)
+    mask = SecretMask(secrets)
     pieces = [output[start : start + at_once] for start in range(0, len(output), at_once)]
     return b"".join(map(mask.feed, pieces)) + mask.feed(b"", last=True)
 
@@ -61,7 +61,7 @@ def test_base64_is_masked_as_part_of_other_text(user: str, encode) -> None:
     ],
 )
 def test_masked_json_is_still_json(data: str, shown: str) -> None:
-    assert Mask(["12345", 'a "b\\c']).json(data) == shown
+    assert SecretMask(["12345", 'a "b\\c']).mask_json(data) == shown
 
 
 def test_a_secret_that_is_json_itself_is_masked() -> None:
@@ -71,7 +71,7 @@ def test_a_secret_that_is_json_itself_is_masked() -> None:
         '{"user": "bot", "password": "hunter2-hunter2"}',
         '{\n  "user": "bot",\n  "password": "hunter2-hunter2"\n}\n',
     ):
-        assert Mask([secret]).json(f'{{"login":{compact}}}') == '"***"'
+        assert SecretMask([secret]).mask_json(f'{{"login":{compact}}}') == '"***"'
 
 
 def test_short_secrets_are_shown() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import resource
 
-from dkronpy.runner.system.measured import measured
+from dkronpy.runner.system.usage import measure_usage
 
 
 def test_the_peak_memory_is_unknown_while_no_file_can_be_opened() -> None:
@@ -16,7 +16,7 @@ def test_the_peak_memory_is_unknown_while_no_file_can_be_opened() -> None:
     os.close(lowest)
     resource.setrlimit(resource.RLIMIT_NOFILE, (lowest, limits[1]))
     try:
-        cpu, peak = measured(used)
+        cpu, peak = measure_usage(used)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
     assert cpu > 0

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.runner import directories
-from dkronpy.runner.spool import SpoolOutput, segments
+from dkronpy.runner.spool import SpoolOutput, list_segments
 
 
 @pytest.fixture
@@ -24,13 +24,13 @@ def file(tmp_path: Path) -> Path:
 
 
 def test_it_has_the_whole_output_though_the_spool_does_not(spool: Path, file: Path):
-    output = SpoolOutput(spool, cap=10)
+    output = SpoolOutput(spool, segment_bytes=10)
     output.copy_to(file.parent)
     assert file.read_bytes() == b"", "scripts may read it before there is output"
     output.append(b"0123456789" * 5)
-    output.note("the end")
+    output.add_note("the end")
     assert file.read_bytes() == b"0123456789" * 5 + b"\ndkron: the end\n"
-    assert segments(spool) == [50, 60]
+    assert list_segments(spool) == [50, 60]
     output.remove()
     assert file.stat().st_size == output.size
 
@@ -49,7 +49,7 @@ def test_another_runner_adds_what_is_missing(spool: Path, file: Path, copied: in
 
 
 def test_it_is_limited(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(directories, "LIMIT", 10)
+    monkeypatch.setattr(directories, "MAX_OUTPUT_FILE_BYTES", 10)
     for _ in range(2):
         output = SpoolOutput.resume(spool)
         output.copy_to(file.parent)
@@ -71,7 +71,7 @@ def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypat
 
     monkeypatch.setattr(os, "pwrite", write)
     output.append(b" and later")
-    assert (output.size, output.cut, output.head) == (17, "", b"earlier and later")
+    assert (output.size, output.write_error, output.inline_data) == (17, "", b"earlier and later")
     assert file.read_bytes() == directories._EMPTIED_NOTE
     output.close()
 
@@ -88,7 +88,7 @@ def test_it_gives_way_when_it_can_not_be_written(spool: Path, file: Path, monkey
     monkeypatch.setattr(os, "write", full)
     for text in (b"some", b"more", b"last"):
         output.append(text)
-    assert (output.head, file.read_bytes()) == (b"somemorelast", directories._EMPTIED_NOTE)
+    assert (output.inline_data, file.read_bytes()) == (b"somemorelast", directories._EMPTIED_NOTE)
     output.close()
 
 
@@ -121,5 +121,5 @@ def test_a_job_can_delete_its_directory(spool: Path, file: Path):
     output.copy_to(file.parent)
     output.append(b"y")
     output.close()
-    assert output.head == b"xy"
+    assert output.inline_data == b"xy"
     assert not file.parent.exists()

@@ -9,32 +9,37 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Order, Started
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
 from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.runner.protocol import (
-    LONGEST,
-    Ack,
-    Events,
+    MAX_MESSAGE_BYTES,
     FromAgent,
     FromRunner,
-    Hello,
     Incompatible,
-    Kill,
     MessageSocket,
-    Reply,
-    Start,
-    Welcome,
-    agree,
+    RunnerAck,
+    RunnerEvents,
+    RunnerHello,
+    RunnerKill,
+    RunnerReply,
+    RunnerStart,
+    RunnerWelcome,
+    negotiate_version,
 )
 
 KEY = ("job", 1, 2, "node")
-ENDED = Ended(KEY, State.TIMED_OUT, 1, 2, 137, "too long", 9, "00ff", 0, b"\0out\xff", usage=Usage(3, 4))
-FROM_AGENT = [Hello((1, 2)), Start(1, [Order(*KEY, "shell", {"a": "b"}, {"C": "d"})]), Kill(2, KEY), Ack(3, [KEY])]
+ENDED = ExecutionEnded(KEY, State.TIMED_OUT, 1, 2, 137, "too long", 9, "00ff", 0, b"\0out\xff", usage=Usage(3, 4))
+FROM_AGENT = [
+    RunnerHello((1, 2)),
+    RunnerStart(1, [Dispatch(*KEY, "shell", {"a": "b"}, {"C": "d"})]),
+    RunnerKill(2, KEY),
+    RunnerAck(3, [KEY]),
+]
 FROM_RUNNER = [
-    Welcome(1, "spool", 7, [ExecutionStatus(KEY, None, 3), ExecutionStatus(KEY, 1, 9, ENDED)]),
+    RunnerWelcome(1, "spool", 7, [ExecutionStatus(KEY, None, 3), ExecutionStatus(KEY, 1, 9, ENDED)]),
     Incompatible("no"),
-    Reply(1, [(KEY, "known")]),
-    Events([Started(KEY, 5, 6), Grown(KEY, 7), ENDED]),
+    RunnerReply(1, [(KEY, "known")]),
+    RunnerEvents([ExecutionStarted(KEY, 5, 6), OutputGrew(KEY, 7), ENDED]),
 ]
 
 
@@ -91,7 +96,7 @@ def test_garbage_ends_the_connection():
     receiver.data_received(b"\0\0\0\1\xc0")
     assert heard == []
     receiver, wire, _ = channel(FromAgent)
-    receiver.data_received((LONGEST + 1).to_bytes(4, "big"))
+    receiver.data_received((MAX_MESSAGE_BYTES + 1).to_bytes(4, "big"))
     assert wire.aborted
 
 
@@ -99,12 +104,12 @@ def test_fields_that_a_later_release_adds_are_ignored():
     encoded = msgspec.msgpack.encode(["hello", [1, 9], "more", 3])
     receiver, _, heard = channel(FromAgent)
     receiver.data_received(len(encoded).to_bytes(4, "big") + encoded)
-    assert heard == [Hello((1, 9))]
+    assert heard == [RunnerHello((1, 9))]
 
 
 def test_both_sides_use_the_highest_common_version(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (1, 2, 3))
-    assert agree((1, 2)) == 2
-    assert agree((3, 4, 1)) == 3
-    assert agree((4,)) is None
-    assert agree(()) is None
+    monkeypatch.setattr("dkronpy.runner.protocol.SUPPORTED_VERSIONS", (1, 2, 3))
+    assert negotiate_version((1, 2)) == 2
+    assert negotiate_version((3, 4, 1)) == 3
+    assert negotiate_version((4,)) is None
+    assert negotiate_version(()) is None

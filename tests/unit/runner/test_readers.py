@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 
-from dkronpy.runner.system.process import Readers
+from dkronpy.runner.system.process import PipeWatcher
 
 
 async def test_the_newest_callback_learns_of_data_and_of_the_end():
-    readers, heard = Readers(), asyncio.Queue[tuple[str, bytes]]()
+    readers, heard = PipeWatcher(), asyncio.Queue[tuple[str, bytes]]()
     pipe, end = os.pipe()
 
     def read(name: str) -> None:
@@ -28,7 +28,7 @@ async def test_the_newest_callback_learns_of_data_and_of_the_end():
 
 
 async def test_a_callback_can_remove_another_descriptor_that_is_ready():
-    readers, heard = Readers(), asyncio.Queue[int]()
+    readers, heard = PipeWatcher(), asyncio.Queue[int]()
     pipes = [os.pipe() for _ in range(3)]
 
     def take(pipe: int, left: list[int]) -> None:

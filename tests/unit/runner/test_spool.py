@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.model.runs.output_marks import OutputMarks
-from dkronpy.runner.spool import INLINE, Spool, SpoolOutput, read_output, segments, spool_name
+from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, SpoolOutput, list_segments, read_output, spool_name
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def whole(directory: Path, offset: int = 0) -> tuple[int, bytes]:
 
 def test_no_files_without_output(directory: Path):
     output = SpoolOutput(directory)
-    assert (output.size, output.head, output.sha256()) == (0, b"", hashlib.sha256().hexdigest())
+    assert (output.size, output.inline_data, output.sha256()) == (0, b"", hashlib.sha256().hexdigest())
     output.remove()
     assert not directory.exists()
     assert read_output(directory, 0, 10) == (0, b"")
@@ -90,19 +90,19 @@ def test_the_newest_bytes_are_kept_across_takeovers(
         assert (start, data) == (offset, b"")
     complete = first == 0 or takeover >= len(writes)
     assert output.sha256() == hashlib.sha256(everything).hexdigest() or (not complete and output.sha256() == "")
-    if len(everything) <= INLINE and complete:
-        assert output.head == everything
+    if len(everything) <= MAX_INLINE_BYTES and complete:
+        assert output.inline_data == everything
     output.remove()
     assert not directory.exists()
 
 
 def test_keeps_more_files_if_asked(directory: Path):
-    output = SpoolOutput(directory, cap=10, files=4)
+    output = SpoolOutput(directory, segment_bytes=10, max_segments=4)
     output.append(b"x" * 35)
     output.close()
-    output = SpoolOutput.resume(directory, cap=10)
+    output = SpoolOutput.resume(directory, segment_bytes=10)
     output.append(b"y" * 25)
-    assert segments(directory) == [20, 30, 40, 50]
+    assert list_segments(directory) == [20, 30, 40, 50]
     output.remove()
 
 
@@ -114,7 +114,7 @@ def test_drain_reports_when_no_process_can_write_any_more(directory: Path, pipe:
     os.write(writer, b"abc")
     os.close(writer)
     assert not output.drain(reader)
-    assert output.head == b"abc"
+    assert output.inline_data == b"abc"
     output.close()
 
 
@@ -133,7 +133,7 @@ def test_drain_stops_at_its_limit(directory: Path, pipe: tuple[int, int]):
 
 def test_a_full_disk_drops_the_oldest_output_first(directory: Path, pipe, monkeypatch: pytest.MonkeyPatch):
     reader, writer = pipe
-    output = SpoolOutput(directory, cap=100)
+    output = SpoolOutput(directory, segment_bytes=100)
     output.append(bytes(100) + b"a" * 50)
     splice, refusals = os.splice, [1]
 
@@ -146,8 +146,8 @@ def test_a_full_disk_drops_the_oldest_output_first(directory: Path, pipe, monkey
     monkeypatch.setattr(os, "splice", full)
     os.write(writer, b"b" * 30)
     output.drain(reader)
-    assert (output.size, output.cut) == (180, "")
-    assert segments(directory) == [100, 150]
+    assert (output.size, output.write_error) == (180, "")
+    assert list_segments(directory) == [100, 150]
     refusals += [1, 1]
     os.write(writer, b"c" * 30)
     output.drain(reader)
@@ -156,7 +156,7 @@ def test_a_full_disk_drops_the_oldest_output_first(directory: Path, pipe, monkey
     os.write(writer, b"d" * 30)
     output.drain(reader)
     assert output.size == 240
-    assert "after byte 210" in output.cut
+    assert "after byte 210" in output.write_error
     refusals.clear()
     os.write(writer, b"e" * 30)
     os.close(writer)
@@ -181,11 +181,11 @@ def test_a_spool_keeps_its_id_as_long_as_it_has_a_journal(tmp_path: Path, place:
 
 def test_a_note_starts_on_a_new_line(tmp_path: Path):
     output = SpoolOutput(tmp_path / "out")
-    output.note("one")
-    output.note("two")
+    output.add_note("one")
+    output.add_note("two")
     output.append(b"half a line")
-    output.note("three")
-    assert output.head == b"dkron: one\ndkron: two\nhalf a line\ndkron: three\n"
+    output.add_note("three")
+    assert output.inline_data == b"dkron: one\ndkron: two\nhalf a line\ndkron: three\n"
     output.close()
 
 
@@ -195,11 +195,11 @@ def test_lines_get_the_time_of_their_first_byte(tmp_path: Path, monkeypatch: pyt
         monkeypatch.setattr("dkronpy.runner.spool.time", SimpleNamespace(time=lambda second=second: second))
         output.append(data)
     output.close()
-    marks = OutputMarks.decode(output.marks())
+    marks = OutputMarks.decode(output.encode_line_times())
     assert (marks.lines, marks.marks) == (4, [(1, 10), (3, 14)])
     resumed = SpoolOutput.resume(tmp_path / "out")
     resumed.close()
-    assert resumed.marks() == b""
+    assert resumed.encode_line_times() == b""
 
 
 def test_executions_have_different_names():

@@ -231,7 +231,7 @@ FLOOD = """
 import logging, sys
 from dkronpy.util import logs
 logs.configure("info", "text", "n1")
-logs.BACKLOG = 100
+logs.MAX_PENDING_LINES = 100
 for number in range(1000):
     logging.info("%d %s", number, "x" * 1000)
 print("goes on", flush=True)

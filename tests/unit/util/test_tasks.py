@@ -7,7 +7,7 @@ import gc
 
 import pytest
 
-from dkronpy.util.tasks import TaskEnded, needed, uncancelled
+from dkronpy.util.tasks import TaskEndedError, start_critical_task, translate_spurious_cancel
 
 
 async def returns() -> None:
@@ -33,8 +33,8 @@ async def fails() -> None:
 
 async def run(work) -> None:
     async with asyncio.timeout(60), asyncio.TaskGroup() as group:
-        needed(group, work(), "the work")
-        needed(group, asyncio.Event().wait(), "other work")
+        start_critical_task(group, work(), "the work")
+        start_critical_task(group, asyncio.Event().wait(), "other work")
 
 
 @pytest.mark.parametrize("work", [returns, is_cancelled_by_a_library, waits_for_a_cancelled_future])
@@ -42,7 +42,7 @@ async def test_an_unexpected_end_ends_the_group(work) -> None:
     with pytest.raises(ExceptionGroup) as caught:
         await run(work)
     [error] = caught.value.exceptions
-    assert isinstance(error, TaskEnded)
+    assert isinstance(error, TaskEndedError)
     assert str(error).startswith("the work ")
 
 
@@ -62,9 +62,9 @@ async def test_cancelling_the_task_is_no_error() -> None:
             return
 
     async with asyncio.TaskGroup() as group:
-        tasks = [needed(group, work, "work") for work in (asyncio.Event().wait(), swallows())]
+        tasks = [start_critical_task(group, work, "work") for work in (asyncio.Event().wait(), swallows())]
         await asyncio.sleep(0)
-        tasks.append(needed(group, returns(), "cancelled before it began"))
+        tasks.append(start_critical_task(group, returns(), "cancelled before it began"))
         for task in tasks:
             task.cancel()
     del tasks, task
@@ -74,13 +74,13 @@ async def test_cancelling_the_task_is_no_error() -> None:
 async def test_a_stopped_task_may_end() -> None:
     stopping = asyncio.Event()
     async with asyncio.TaskGroup() as group:
-        needed(group, stopping.wait(), "leadership", asked=stopping.is_set)
+        start_critical_task(group, stopping.wait(), "leadership", may_end=stopping.is_set)
         stopping.set()
 
 
 async def test_tells_a_cancelled_caller_from_a_call_that_a_library_gave_up() -> None:
     async def call(work) -> None:
-        with uncancelled(ValueError("the connection was closed")):
+        with translate_spurious_cancel(ValueError("the connection was closed")):
             await work
 
     with pytest.raises(ValueError, match="the connection was closed"):

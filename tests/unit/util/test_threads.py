@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from dkronpy.agent.loop import AgentLoop
-from dkronpy.util.threads import Glance, Threads
+from dkronpy.util.threads import DaemonThreadPool, StallSafeReader
 
 
 @pytest.fixture
@@ -21,9 +21,9 @@ def answered() -> Iterator[threading.Event]:
 
 
 async def test_work_beyond_the_bound_waits_in_order_and_can_be_cancelled(answered: threading.Event):
-    threads, done = Threads("tests"), list[int]()
-    threads.start(answered.wait)
-    _, second, third = (threads.start(done.append, number) for number in range(3))
+    threads, done = DaemonThreadPool("tests"), list[int]()
+    threads.submit(answered.wait)
+    _, second, third = (threads.submit(done.append, number) for number in range(3))
     assert second.cancel()
     assert done == []
     answered.set()
@@ -32,7 +32,7 @@ async def test_work_beyond_the_bound_waits_in_order_and_can_be_cancelled(answere
 
 
 async def test_a_question_that_hangs_takes_one_thread(answered: threading.Event):
-    threads, asked = Threads("tests", 2), list[str]()
+    threads, asked = DaemonThreadPool("tests", 2), list[str]()
 
     def look_up(name: str) -> str:
         asked.append(name)
@@ -40,13 +40,13 @@ async def test_a_question_that_hangs_takes_one_thread(answered: threading.Event)
             answered.wait()
         return name.upper()
 
-    impatient, *others = (asyncio.create_task(threads.ask(look_up, "dead")) for _ in range(10))
-    assert await asyncio.create_task(threads.ask(look_up, "good")) == "GOOD"
+    impatient, *others = (asyncio.create_task(threads.run_shared(look_up, "dead")) for _ in range(10))
+    assert await asyncio.create_task(threads.run_shared(look_up, "good")) == "GOOD"
     impatient.cancel()
     answered.set()
     assert set(await asyncio.gather(*others)) == {"DEAD"}
     assert asked.count("dead") == 1
-    await threads.ask(look_up, "dead")
+    await threads.run_shared(look_up, "dead")
     assert asked.count("dead") == 2, "an answer is not kept"
 
 
@@ -54,13 +54,13 @@ async def test_work_fails_while_the_system_has_no_thread(monkeypatch: pytest.Mon
     def refuse(_thread: threading.Thread) -> None:
         raise RuntimeError("can't start new thread")
 
-    threads = Threads("tests")
+    threads = DaemonThreadPool("tests")
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", refuse)
         with pytest.raises(OSError, match="no thread left for tests") as raised:
-            await threads.ask(int, "1")
+            await threads.run_shared(int, "1")
     assert raised.value.errno == errno.EAGAIN
-    assert await threads.ask(int, "1") == 1
+    assert await threads.run_shared(int, "1") == 1
 
 
 def test_a_glance_that_hangs_gives_what_was_seen_before(answered: threading.Event):
@@ -72,7 +72,7 @@ def test_a_glance_that_hangs_gives_what_was_seen_before(answered: threading.Even
             answered.wait()
         return looks[-1]
 
-    glance = Glance("tests", look)
+    glance = StallSafeReader("tests", look)
     assert [glance() for _ in range(100)] == [0] * 100
     assert len(looks) <= 2
 

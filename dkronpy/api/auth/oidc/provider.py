@@ -22,15 +22,15 @@ from joserfc.jwt import ClaimsOption, JWTClaimsRegistry
 
 from dkronpy import __version__
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.auth.credentials import person_key
+from dkronpy.core.model.auth.credentials import make_user_key
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.util.net.proxies import by_proxy, proxy_problem
-from dkronpy.util.net.requests import LONGEST_HEADER
+from dkronpy.util.net.proxies import explain_proxy_error, proxy_middleware
+from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.tls.outgoing import default_context
 
 # ---- Requests to the identity provider.
 
-TIMEOUT: Final = 10.0
+REQUEST_TIMEOUT_SECONDS: Final = 10.0
 _MAX_BODY_BYTES: Final = 1 << 20
 _REQUEST_HEADERS: Final = {"User-Agent": f"dkron/{__version__}", "Accept": "application/json"}
 
@@ -41,11 +41,11 @@ class ProviderError(Exception):
     """The provider can't be used, or its response is invalid. The message tells the user why, and what to do."""
 
 
-class ProviderDown(ProviderError):
+class ProviderDownError(ProviderError):
     """The provider does not answer as it should. Trying again may help."""
 
 
-class GrantRefused(ProviderError):
+class GrantRefusedError(ProviderError):
     """The provider no longer accepts a code or a refresh token."""
 
 
@@ -54,7 +54,7 @@ class _OAuthErrorBody(msgspec.Struct):
     error_description: str = ""
 
 
-async def call(
+async def fetch_json(
     url: str,
     response_type: type[_Response],
     ca_file: Path | None,
@@ -72,10 +72,10 @@ async def call(
         async with (
             aiohttp.ClientSession(
                 headers=_REQUEST_HEADERS,
-                timeout=aiohttp.ClientTimeout(total=TIMEOUT),
+                timeout=aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_SECONDS),
                 cookie_jar=aiohttp.DummyCookieJar(),
-                middlewares=(by_proxy,),
-                max_field_size=LONGEST_HEADER,
+                middlewares=(proxy_middleware,),
+                max_field_size=MAX_HEADER_BYTES,
             ) as session,
             session.request(
                 "GET" if form is None else "POST", url, data=form, headers=headers, ssl=tls, allow_redirects=False
@@ -85,14 +85,14 @@ async def call(
             while len(body) < _MAX_BODY_BYTES and (extra := await response.content.read(_MAX_BODY_BYTES - len(body))):
                 body += extra
     except TimeoutError:
-        raise ProviderDown(f"{where} does not answer: try again later") from None
+        raise ProviderDownError(f"{where} does not answer: try again later") from None
     except aiohttp.ClientConnectorCertificateError:
-        raise ProviderDown(f"{where} has a certificate that is not valid here: set oidc-ca-file") from None
+        raise ProviderDownError(f"{where} has a certificate that is not valid here: set oidc-ca-file") from None
     except (aiohttp.ClientError, OSError) as error:
-        reason = proxy_problem(error) or getattr(error, "strerror", None) or type(error).__name__
-        raise ProviderDown(f"{where} can't be reached ({reason}): try again later") from None
+        reason = explain_proxy_error(error) or getattr(error, "strerror", None) or type(error).__name__
+        raise ProviderDownError(f"{where} can't be reached ({reason}): try again later") from None
     if response.status >= 500:
-        raise ProviderDown(f"{where} answered {response.status}: try again later")
+        raise ProviderDownError(f"{where} answered {response.status}: try again later")
     if response.status != 200:
         raise _parse_error(f"{where} answered {response.status}", body)
     try:
@@ -107,17 +107,17 @@ def _parse_error(answer: str, body: bytes) -> ProviderError:
     except msgspec.DecodeError:
         return ProviderError(answer)
     reason = ": ".join(filter(None, (refusal.error, refusal.error_description)))
-    kind = GrantRefused if refusal.error == "invalid_grant" else ProviderError
+    kind = GrantRefusedError if refusal.error == "invalid_grant" else ProviderError
     return kind(f"{answer}: {reason[:300]}" if reason else answer)
 
 
 # ---- The provider's metadata and tokens.
 
-LEEWAY: Final = 60
-FRESH: Final = 3600.0
-KEYS_APART: Final = 10.0
+MAX_CLOCK_SKEW_SECONDS: Final = 60
+METADATA_TTL_SECONDS: Final = 3600.0
+MIN_KEY_FETCH_INTERVAL_SECONDS: Final = 10.0
 """Requests for the provider's keys are limited, because anybody can send a token that names an unknown key."""
-LOGOUT_AGE: Final = 600
+MAX_LOGOUT_AGE_SECONDS: Final = 600
 """An older logout token ends no sessions, so that it can't be replayed."""
 _ALGORITHMS: Final = [
     "RS256",
@@ -134,11 +134,11 @@ _ALGORITHMS: Final = [
 ]
 """The signature algorithms that need no shared secret."""
 _LOGOUT_EVENT: Final = "http://schemas.openid.net/event/backchannel-logout"
-OFFLINE: Final = "offline_access"
+OFFLINE_SCOPE: Final = "offline_access"
 """The scope of refresh tokens that outlast a sign-out. Only their refusal shows that a user has been removed."""
 
 
-class Description(msgspec.Struct, frozen=True):
+class OidcMetadata(msgspec.Struct, frozen=True):
     """The provider's discovery document."""
 
     issuer: str
@@ -150,7 +150,7 @@ class Description(msgspec.Struct, frozen=True):
     token_endpoint_auth_methods_supported: tuple[str, ...] | None = None
 
 
-class Attempt(msgspec.Struct, frozen=True):
+class SignInAttempt(msgspec.Struct, frozen=True):
     """A sign-in that has begun. The browser keeps it in a cookie until it comes back from the provider."""
 
     state: str
@@ -160,7 +160,7 @@ class Attempt(msgspec.Struct, frozen=True):
     """The view of the dashboard to which the browser returns."""
 
 
-class Grant(msgspec.Struct, frozen=True):
+class OidcTokens(msgspec.Struct, frozen=True):
     """The response of the token endpoint. Without a `scope`, the requested scope was granted."""
 
     id_token: str = ""
@@ -169,7 +169,7 @@ class Grant(msgspec.Struct, frozen=True):
     scope: str | None = None
 
 
-class Statement(msgspec.Struct, frozen=True):
+class OidcIdentity(msgspec.Struct, frozen=True):
     """The verified claims about a user who has signed in, with their tokens."""
 
     claims: Mapping[str, Any]
@@ -178,24 +178,24 @@ class Statement(msgspec.Struct, frozen=True):
     """The refresh token if it outlasts a sign-out, or else an empty text."""
 
 
-def groups_in(claims: Mapping[str, Any], settings: Settings) -> tuple[str, ...]:
+def parse_groups(claims: Mapping[str, Any], settings: Settings) -> tuple[str, ...]:
     groups: Any = claims.get(settings.oidc_groups_claim) or []
     return (groups,) if isinstance(groups, str) else tuple(group for group in groups if isinstance(group, str))
 
 
-class Provider:
+class OidcClient:
     """The client for the identity provider in the settings."""
 
     def __init__(self, settings: Settings, now: Callable[[], TimeNs]) -> None:
         self.settings: Final = settings
         self._ca_file = settings.oidc_ca_file
         self._now = now
-        self._metadata: Description | None = None
+        self._metadata: OidcMetadata | None = None
         self._metadata_fetched_at = 0.0
         self._keys: KeySet | None = None
-        self._keys_fetched_at = -KEYS_APART
+        self._keys_fetched_at = -MIN_KEY_FETCH_INTERVAL_SECONDS
 
-    async def sign_in_url(self, attempt: Attempt, redirect_url: str) -> str:
+    async def sign_in_url(self, attempt: SignInAttempt, redirect_url: str) -> str:
         """Return the URL of the provider's sign-in page. Raises ProviderError."""
         provider = await self._get_metadata()
         client = OAuth2Client(
@@ -206,13 +206,15 @@ class Provider:
             code_challenge_method="S256",
         )
         await asyncio.to_thread(self._read_secret)  # An unreadable secret is reported before the user signs in.
-        prompt = "consent" if OFFLINE in self.settings.oidc_scopes else None  # OpenID Connect demands it for that scope
+        prompt = (
+            "consent" if OFFLINE_SCOPE in self.settings.oidc_scopes else None
+        )  # OpenID Connect demands it for that scope
         url, _ = client.create_authorization_url(
             provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce, prompt=prompt
         )
         return url
 
-    async def statement(self, code: str, attempt: Attempt, redirect_url: str) -> Statement:
+    async def exchange_code(self, code: str, attempt: SignInAttempt, redirect_url: str) -> OidcIdentity:
         """Exchange an authorization code for the verified claims about the user. Raises ProviderError."""
         provider = await self._get_metadata()
         form = prepare_token_request("authorization_code", "", redirect_url, code=code, code_verifier=attempt.verifier)
@@ -227,7 +229,7 @@ class Provider:
         }
         claims = CodeIDToken(token.claims, token.header, self._required_claims(), expected)
         try:
-            claims.validate(self._now() // SECOND, LEEWAY)
+            claims.validate(self._now() // SECOND, MAX_CLOCK_SKEW_SECONDS)
         except JoseError as error:
             raise _invalid_token(error) from None
         has_name = any(claim in claims for claim in self.settings.name_claims)
@@ -235,31 +237,35 @@ class Provider:
         extra = None if is_complete else await self._fetch_userinfo(tokens)
         if extra is not None and extra.get("sub") != claims["sub"]:
             raise ProviderError("the identity provider mixed up two people: sign in again")
-        is_offline = OFFLINE in self.settings.oidc_scopes and OFFLINE in (tokens.scope or OFFLINE).split()
-        return Statement({**(extra or {}), **claims}, tokens.id_token, (is_offline and tokens.refresh_token) or "")
+        is_offline = (
+            OFFLINE_SCOPE in self.settings.oidc_scopes and OFFLINE_SCOPE in (tokens.scope or OFFLINE_SCOPE).split()
+        )
+        return OidcIdentity({**(extra or {}), **claims}, tokens.id_token, (is_offline and tokens.refresh_token) or "")
 
-    async def refresh(self, refresh_token: str) -> Grant:
+    async def refresh(self, refresh_token: str) -> OidcTokens:
         """Use a refresh token. Raises GrantRefusedError if the user no longer exists, and ProviderError."""
         form = urlencode({"grant_type": "refresh_token", "refresh_token": refresh_token})
         return await self._request_tokens(await self._get_metadata(), form)
 
-    async def groups(self, grant: Grant, user_key: str) -> tuple[str, ...] | None:
+    async def fetch_groups(self, grant: OidcTokens, user_key: str) -> tuple[str, ...] | None:
         """Return the user's groups, or None if the provider gives no claims. Raises ProviderError."""
         claims = (await self._verify_token(grant.id_token)).claims if grant.id_token else None
         if claims is None or self.settings.oidc_groups_claim not in claims:
             claims = await self._fetch_userinfo(grant) or claims
         if claims is None:
             return None
-        if person_key(self.settings.oidc_issuer, claims.get("sub", "")) != user_key:
+        if make_user_key(self.settings.oidc_issuer, claims.get("sub", "")) != user_key:
             raise ProviderError("the identity provider mixed up two people")
-        return groups_in(claims, self.settings)
+        return parse_groups(claims, self.settings)
 
-    async def _fetch_userinfo(self, grant: Grant) -> dict[str, Any] | None:
+    async def _fetch_userinfo(self, grant: OidcTokens) -> dict[str, Any] | None:
         """Return the claims from the userinfo endpoint, or None if there is no endpoint or no access token."""
         url = (await self._get_metadata()).userinfo_endpoint
         if not (url and grant.access_token):
             return None
-        return await call(url, dict[str, Any], self._ca_file, headers={"Authorization": f"Bearer {grant.access_token}"})
+        return await fetch_json(
+            url, dict[str, Any], self._ca_file, headers={"Authorization": f"Bearer {grant.access_token}"}
+        )
 
     async def sign_out_url(self, id_token: str, redirect_url: str) -> str | None:
         """Return the URL of the provider's sign-out page, or None if it has none. Raises ProviderError."""
@@ -274,31 +280,33 @@ class Provider:
         separator = "&" if "?" in provider.end_session_endpoint else "?"
         return f"{provider.end_session_endpoint}{separator}{urlencode(query)}"
 
-    async def signed_out(self, logout_token: str) -> tuple[str, str]:
+    async def verify_logout_token(self, logout_token: str) -> tuple[str, str]:
         """Return the subject and the session id in a logout token. One of them may be empty. Raises ProviderError."""
         token = await self._verify_token(logout_token)
         now = self._now() // SECOND
         try:
-            JWTClaimsRegistry(now, LEEWAY, **self._required_claims(), iat={"essential": True}).validate(token.claims)
+            JWTClaimsRegistry(now, MAX_CLOCK_SKEW_SECONDS, **self._required_claims(), iat={"essential": True}).validate(
+                token.claims
+            )
         except JoseError as error:
             raise _invalid_token(error) from None
         events = token.claims.get("events")
         if not isinstance(events, dict) or _LOGOUT_EVENT not in events or "nonce" in token.claims:
             raise ProviderError("the logout token does not say that somebody has signed out")
-        if now - token.claims["iat"] > LOGOUT_AGE:
+        if now - token.claims["iat"] > MAX_LOGOUT_AGE_SECONDS:
             raise ProviderError("the logout token is too old")
         subject, session = token.claims.get("sub", ""), token.claims.get("sid", "")
         if not (isinstance(subject, str) and isinstance(session, str) and (subject or session)):
             raise ProviderError("the logout token must say who has signed out, by sub or sid")
         return subject, session
 
-    async def _request_tokens(self, provider: Description, form: str) -> Grant:
+    async def _request_tokens(self, provider: OidcMetadata, form: str) -> OidcTokens:
         """Call the token endpoint. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header. Some
         providers don't decode them, so after a refusal they are sent unencoded."""
 
-        async def ask(form: str, **headers: str) -> Grant:
+        async def ask(form: str, **headers: str) -> OidcTokens:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
-            return await call(provider.token_endpoint, Grant, self._ca_file, headers=headers, form=form)
+            return await fetch_json(provider.token_endpoint, OidcTokens, self._ca_file, headers=headers, form=form)
 
         client, secret = self.settings.oidc_client_id, await asyncio.to_thread(self._read_secret)
         offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
@@ -309,7 +317,7 @@ class Provider:
         try:
             return await ask(form, Authorization=aiohttp.encode_basic_auth(*encoded))
         except ProviderError as error:
-            if isinstance(error, ProviderDown | GrantRefused) or encoded == (client, secret) or ":" in client:
+            if isinstance(error, ProviderDownError | GrantRefusedError) or encoded == (client, secret) or ":" in client:
                 raise
         return await ask(form, Authorization=aiohttp.encode_basic_auth(client, secret))
 
@@ -323,11 +331,11 @@ class Provider:
             reason = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
             raise ProviderError(f"oidc-client-secret-file {path} can't be read: {reason}") from None
 
-    async def _get_metadata(self) -> Description:
-        if self._metadata is None or time.monotonic() - self._metadata_fetched_at > FRESH:
+    async def _get_metadata(self) -> OidcMetadata:
+        if self._metadata is None or time.monotonic() - self._metadata_fetched_at > METADATA_TTL_SECONDS:
             issuer = self.settings.oidc_issuer
             url = f"{issuer.rstrip('/')}/.well-known/openid-configuration"
-            metadata = await call(url, Description, self._ca_file)
+            metadata = await fetch_json(url, OidcMetadata, self._ca_file)
             if metadata.issuer != issuer:
                 raise ProviderError(f"the identity provider calls itself {metadata.issuer!r}: set oidc-issuer to that")
             self._metadata, self._metadata_fetched_at = metadata, time.monotonic()
@@ -353,9 +361,9 @@ class Provider:
 
     async def _key_set(self, *, renew: bool = False) -> KeySet:
         """Return the keys with which the provider signs. Raises ProviderError, and JoseError if it has none."""
-        if self._keys is None or (renew and time.monotonic() - self._keys_fetched_at > KEYS_APART):
+        if self._keys is None or (renew and time.monotonic() - self._keys_fetched_at > MIN_KEY_FETCH_INTERVAL_SECONDS):
             self._keys_fetched_at = time.monotonic()
-            published = await call((await self._get_metadata()).jwks_uri, dict[str, Any], self._ca_file)
+            published = await fetch_json((await self._get_metadata()).jwks_uri, dict[str, Any], self._ca_file)
             self._keys = KeySet.import_key_set({"keys": published.get("keys") or []})
         return self._keys
 

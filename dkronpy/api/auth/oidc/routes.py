@@ -15,30 +15,44 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.auth.oidc.people import COOKIE, Person, base_url, checked_name, drop_cookie, set_cookie
-from dkronpy.api.auth.oidc.provider import Attempt, Provider, ProviderDown, ProviderError, Statement, groups_in
-from dkronpy.api.base.access import by, caller
-from dkronpy.api.base.client_address import address_of
+from dkronpy.api.auth.oidc.provider import (
+    OidcClient,
+    OidcIdentity,
+    ProviderDownError,
+    ProviderError,
+    SignInAttempt,
+    parse_groups,
+)
+from dkronpy.api.auth.oidc.users import (
+    SESSION_COOKIE,
+    SignedInUser,
+    base_url,
+    drop_cookie,
+    set_cookie,
+    validate_user_name,
+)
+from dkronpy.api.base.access import author_of, caller
+from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.requests import URLENCODED
-from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.credentials import WebSession
-from dkronpy.core.model.auth.roles import Access, Need
+from dkronpy.core.model.auth.roles import Access, Permission
 from dkronpy.core.values.units import SECOND
 
 log = logging.getLogger(__name__)
 
-START: Final = "/v1/sign-in/start"
-BACK: Final = "/v1/sign-in/callback"
-BROWSED: Final = frozenset({START, BACK})
+START_PATH: Final = "/v1/sign-in/start"
+CALLBACK_PATH: Final = "/v1/sign-in/callback"
+SIGN_IN_PATHS: Final = frozenset({START_PATH, CALLBACK_PATH})
 """The routes to which links and redirects of other sites may lead."""
-MAX_PAGE: Final = 1000
+MAX_PAGE_CHARS: Final = 1000
 """The address of the dashboard's page is kept in a cookie, and browsers limit cookies to 4 KB."""
-PATIENCE: Final = 600
+SIGN_IN_TIMEOUT_SECONDS: Final = 600
 _SAFE_PAGE_CHARS: Final = "#/?&=%:,;+@!$'()*~"
 """The characters in the address of a dashboard page that need no escaping."""
 _ATTEMPT_COOKIE: Final = "dkron_sign_in"
@@ -54,7 +68,7 @@ _ERROR_PAGES: Final = {
 }
 
 
-class ProviderShape(msgspec.Struct, frozen=True):
+class ProviderSchema(msgspec.Struct, frozen=True):
     """The identity provider."""
 
     name: str
@@ -63,21 +77,21 @@ class ProviderShape(msgspec.Struct, frozen=True):
     from its `#`, to which the browser then returns."""
 
 
-class SignInShape(msgspec.Struct, frozen=True):
+class SignInSchema(msgspec.Struct, frozen=True):
     """How people can sign in."""
 
     tokens: bool
     """Whether a token is accepted."""
-    provider: ProviderShape | None
+    provider: ProviderSchema | None
 
 
-class SignedOutShape(msgspec.Struct, frozen=True):
+class SignedOutSchema(msgspec.Struct, frozen=True):
     """Where the browser also ends its session at the identity provider."""
 
     url: str | None
 
 
-class EndedSessionsShape(msgspec.Struct, frozen=True):
+class EndedSessionsSchema(msgspec.Struct, frozen=True):
     """How many sessions were ended."""
 
     ended: int
@@ -87,7 +101,7 @@ async def _read_logout_token(request: web.Request) -> str:
     try:
         token = (await request.post()).get("logout_token", "")
     except (ValueError, LookupError) as error:
-        raise Problem(400, f"the body must be a form with logout_token: {error}") from None
+        raise HttpError(400, f"the body must be a form with logout_token: {error}") from None
     return token if isinstance(token, str) else ""
 
 
@@ -96,37 +110,50 @@ _LOGOUT_FORM: Final = InBody(object_of("logout_token", logout_token=STRING), _re
 
 @dataclass(eq=False, repr=False)
 class SignInRoutes(ContextResource, tag="access"):
-    _access_of: Callable[[Person], Access]
-    _cached_provider: Provider | None = None
+    _access_of: Callable[[SignedInUser], Access]
+    _cached_provider: OidcClient | None = None
 
-    @route("GET /v1/sign-in", Need.NOTHING)
-    async def sign_in_offer(self, request: web.Request) -> JsonResponse[SignInShape]:
+    @route("GET /v1/sign-in", Permission.NOTHING)
+    async def sign_in_offer(self, request: web.Request) -> JsonResponse[SignInSchema]:
         """How people can sign in to the dashboard. Needs no token."""
         settings = self._settings()
         provider = None
         if settings.oidc_issuer:
-            url = f"{settings.public_url}{START}" if settings.public_url else START.removeprefix("/v1/")
-            provider = ProviderShape(settings.provider_name, url)
-        return answer(request, SignInShape(settings.demands_sign_in, provider), headers=_PRIVATE_HEADERS)
+            url = f"{settings.public_url}{START_PATH}" if settings.public_url else START_PATH.removeprefix("/v1/")
+            provider = ProviderSchema(settings.provider_name, url)
+        return respond(request, SignInSchema(settings.requires_authentication, provider), headers=_PRIVATE_HEADERS)
 
-    @route(f"GET {START}", Need.NOTHING, status=302, errors=[404], responses=_ERROR_PAGES, allow_head=False)
+    @route(f"GET {START_PATH}", Permission.NOTHING, status=302, errors=[404], responses=_ERROR_PAGES, allow_head=False)
     async def start_sign_in(self, request: web.Request, page: QueryText) -> _Redirect:
         """Send a browser to the identity provider. Needs no token.
 
         302: To the provider."""
         settings = self._settings()
         state, nonce, verifier = (secrets.token_urlsafe(32) for _ in range(3))
-        attempt = Attempt(state, nonce, verifier, page[:MAX_PAGE] if page.startswith("#") else "")
+        attempt = SignInAttempt(state, nonce, verifier, page[:MAX_PAGE_CHARS] if page.startswith("#") else "")
         base = base_url(request, settings)
         try:
-            url = await self._get_provider(settings).sign_in_url(attempt, base + BACK)
+            url = await self._get_provider(settings).sign_in_url(attempt, base + CALLBACK_PATH)
         except ProviderError as error:
             return _error_page(error)
         response = web.Response(status=302, headers={**_PRIVATE_HEADERS, "Location": url})
-        set_cookie(response, base, _ATTEMPT_COOKIE, urlsafe_b64encode(msgspec.json.encode(attempt)).decode(), PATIENCE)
+        set_cookie(
+            response,
+            base,
+            _ATTEMPT_COOKIE,
+            urlsafe_b64encode(msgspec.json.encode(attempt)).decode(),
+            SIGN_IN_TIMEOUT_SECONDS,
+        )
         return response
 
-    @route(f"GET {BACK}", Need.NOTHING, status=302, errors=[404, 503, 507], responses=_ERROR_PAGES, allow_head=False)
+    @route(
+        f"GET {CALLBACK_PATH}",
+        Permission.NOTHING,
+        status=302,
+        errors=[404, 503, 507],
+        responses=_ERROR_PAGES,
+        allow_head=False,
+    )
     async def finish_sign_in(self, request: web.Request, code: QueryText, state: QueryText) -> _Redirect:
         """Begin a session for a browser that comes back from the identity provider. Needs no token.
 
@@ -139,22 +166,22 @@ class SignInRoutes(ContextResource, tag="access"):
                 reason = ": ".join(filter(None, (request.query.get(key) for key in ("error", "error_description"))))
                 raise ProviderError(f"The identity provider has not signed you in: {reason[:300]}")
             provider = self._get_provider(settings)
-            identity = await provider.statement(code, attempt, base + BACK)
-            session = self._create_session(settings, identity, address_of(request, settings))
+            identity = await provider.exchange_code(code, attempt, base + CALLBACK_PATH)
+            session = self._create_session(settings, identity, client_address(request, settings))
         except ProviderError as error:
             return _error_page(error)
-        await self._catalog.people.signed_in(session, identity.refresh_token)
-        access = self._access_of(Person(session.name, session.groups))
+        await self._catalog.users.record_sign_in(session, identity.refresh_token)
+        access = self._access_of(SignedInUser(session.name, session.groups))
         cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
         response = web.Response(
             status=302,
             headers={**_PRIVATE_HEADERS, "Location": f"../../ui/{quote(attempt.page, safe=_SAFE_PAGE_CHARS)}"},
         )
         drop_cookie(response, base, _ATTEMPT_COOKIE)
-        set_cookie(response, base, COOKIE, cookie, settings.session_lifetime // SECOND)
+        set_cookie(response, base, SESSION_COOKIE, cookie, settings.session_lifetime // SECOND)
         return response
 
-    def _create_session(self, settings: Settings, identity: Statement, address: str) -> WebSession:
+    def _create_session(self, settings: Settings, identity: OidcIdentity, address: str) -> WebSession:
         """Return a new session for the user whom the provider has identified. Raises ProviderError."""
         claims, now = dict(identity.claims), self._now()
         if claims.get("email_verified") is False:  # anybody could claim that address
@@ -167,12 +194,12 @@ class SignInRoutes(ContextResource, tag="access"):
                 "oidc-name-claim, or oidc-scopes"
             )
         try:
-            name = checked_name(name)
+            name = validate_user_name(name)
         except ValueError as error:
             raise ProviderError(str(error)) from None
         return WebSession(
             name=name,
-            groups=groups_in(claims, settings),
+            groups=parse_groups(claims, settings),
             since=now,
             expires=now + settings.session_lifetime,
             issuer=settings.oidc_issuer,
@@ -183,54 +210,54 @@ class SignInRoutes(ContextResource, tag="access"):
             used_from=address,
         )
 
-    @route("POST /v1/sign-out", Need.SIGN_IN, errors=[409, 503, 507])
-    async def sign_out(self, request: web.Request) -> JsonResponse[SignedOutShape]:
+    @route("POST /v1/sign-out", Permission.SIGN_IN, errors=[409, 503, 507])
+    async def sign_out(self, request: web.Request) -> JsonResponse[SignedOutSchema]:
         """End the session of the browser that sends this.
 
         200: Where the browser also ends its session at the identity provider; null if that has no such page."""
         settings = self._settings()
         base = base_url(request, settings)
-        session = await self._catalog.sessions.end(caller(request).session, by=by(request))
+        session = await self._catalog.sessions.end(caller(request).session, by=author_of(request))
         if session is None:
-            raise Problem(409, "this request has no session to end: it has a token, or a proxy signs you in")
+            raise HttpError(409, "this request has no session to end: it has a token, or a proxy signs you in")
         try:
             url = await self._get_provider(settings).sign_out_url(session.id_token, f"{base}/ui/")
         except ProviderError as error:
             log.warning("somebody has signed out here, but maybe not at the identity provider: %s", error)
             url = None
-        response = answer(request, SignedOutShape(url), headers=_PRIVATE_HEADERS)
-        drop_cookie(response, base, COOKIE)
+        response = respond(request, SignedOutSchema(url), headers=_PRIVATE_HEADERS)
+        drop_cookie(response, base, SESSION_COOKIE)
         return response
 
-    @route("POST /v1/sign-in/ended", Need.NOTHING, errors=[404, 503, 507])
+    @route("POST /v1/sign-in/ended", Permission.NOTHING, errors=[404, 503, 507])
     async def ended_at_provider(
         self, request: web.Request, token: Annotated[str, _LOGOUT_FORM]
-    ) -> JsonResponse[EndedSessionsShape]:
+    ) -> JsonResponse[EndedSessionsSchema]:
         """End the sessions of somebody who has signed out at the identity provider (OpenID Connect Back-Channel
         Logout). Returns how many sessions there were."""
         settings = self._settings()
         try:
-            subject, session = await self._get_provider(settings).signed_out(token)
+            subject, session = await self._get_provider(settings).verify_logout_token(token)
         except ProviderError as error:
-            raise Problem(400, str(error)) from None
+            raise HttpError(400, str(error)) from None
         count = await self._catalog.sessions.end_at_provider(
             settings.oidc_issuer, subject, session, by=settings.provider_name
         )
-        return answer(request, EndedSessionsShape(count), headers=_PRIVATE_HEADERS)
+        return respond(request, EndedSessionsSchema(count), headers=_PRIVATE_HEADERS)
 
-    def _get_provider(self, settings: Settings) -> Provider:
+    def _get_provider(self, settings: Settings) -> OidcClient:
         """Return the provider of these settings. Raises HttpError 404."""
         if not settings.oidc_issuer:
-            raise Problem(404, "this server has no identity provider: set oidc-issuer, or use a token")
+            raise HttpError(404, "this server has no identity provider: set oidc-issuer, or use a token")
         if self._cached_provider is None or self._cached_provider.settings is not settings:
-            self._cached_provider = Provider(settings, self._now)
+            self._cached_provider = OidcClient(settings, self._now)
         return self._cached_provider
 
 
-def _read_attempt(request: web.Request, state: str) -> Attempt:
+def _read_attempt(request: web.Request, state: str) -> SignInAttempt:
     """Return the sign-in that this browser has begun. Raises ProviderError."""
     try:
-        attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT_COOKIE, "")), type=Attempt)
+        attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT_COOKIE, "")), type=SignInAttempt)
     except (ValueError, msgspec.DecodeError):
         attempt = None
     if attempt is None or not hmac.compare_digest(attempt.state.encode(), state.encode()):
@@ -241,7 +268,7 @@ def _read_attempt(request: web.Request, state: str) -> Attempt:
 def _error_page(error: ProviderError) -> web.Response:
     """Return a page that says why somebody is not signed in."""
     log.warning("somebody could not sign in: %s", error)
-    status = 502 if isinstance(error, ProviderDown) else 400
+    status = 502 if isinstance(error, ProviderDownError) else 400
     text = str(error)
     page = _PAGE_TEMPLATE.format(reason=escape(text[:1].upper() + text[1:]))
     return web.Response(text=page, status=status, content_type="text/html", headers=_PAGE_HEADERS)

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import ClassVar, Final, NamedTuple, TypeAlias
 
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.codec.records import I64, U8, U16, U32, Record, decode, encode
+from dkronpy.cluster.gossip.codec.records import I64, U8, U16, U32, WireRecord, decode, encode
 from dkronpy.util.net.hosts import join_host_port
 
 
@@ -53,7 +53,7 @@ class NodeState(IntEnum):
     """The node has announced that it is leaving."""
 
 
-class Address(NamedTuple):
+class GossipAddress(NamedTuple):
     """A node's IP address as text, and its port."""
 
     host: str
@@ -80,7 +80,7 @@ def ip_text(ip: bytes) -> str:
     return str(mapped or address)
 
 
-class Ping(Record, frozen=True):
+class GossipPing(WireRecord, frozen=True):
     """Asks `node` to send an acknowledgement to the source address."""
 
     kind: ClassVar = MessageType.PING
@@ -91,7 +91,7 @@ class Ping(Record, frozen=True):
     source_node: str = ""
 
 
-class IndirectPing(Record, frozen=True):
+class IndirectPing(WireRecord, frozen=True):
     """Asks a node to ping the target and forward its acknowledgement, or to send a Nack if none arrives."""
 
     kind: ClassVar = MessageType.INDIRECT_PING
@@ -105,7 +105,7 @@ class IndirectPing(Record, frozen=True):
     source_node: str = ""
 
 
-class Ack(Record, frozen=True):
+class GossipAck(WireRecord, frozen=True):
     """The answer to a ping. Serf uses the payload for its coordinates."""
 
     kind: ClassVar = MessageType.ACK
@@ -113,14 +113,14 @@ class Ack(Record, frozen=True):
     payload: bytes = b""
 
 
-class Nack(Record, frozen=True):
+class Nack(WireRecord, frozen=True):
     """The answer to an IndirectPing whose target didn't answer. It shows the sender that its own network works."""
 
     kind: ClassVar = MessageType.NACK
     seq_no: U32 = 0
 
 
-class Suspect(Record, frozen=True):
+class Suspect(WireRecord, frozen=True):
     """The node `from_` suspects that `node` has failed."""
 
     kind: ClassVar = MessageType.SUSPECT
@@ -129,7 +129,7 @@ class Suspect(Record, frozen=True):
     from_: str = ""
 
 
-class Dead(Record, frozen=True):
+class Dead(WireRecord, frozen=True):
     """The node is dead. If it sent this itself, it has left."""
 
     kind: ClassVar = MessageType.DEAD
@@ -138,7 +138,7 @@ class Dead(Record, frozen=True):
     from_: str = ""
 
 
-class Alive(Record, frozen=True):
+class Alive(WireRecord, frozen=True):
     """The node is alive. `vsn` has the minimum, maximum and current protocol version of memberlist, then of serf."""
 
     kind: ClassVar = MessageType.ALIVE
@@ -150,13 +150,13 @@ class Alive(Record, frozen=True):
     vsn: bytes = b""
 
 
-class User(NamedTuple):
+class UserMessage(NamedTuple):
     """A message of serf."""
 
     body: bytes
 
 
-class PushPullHeader(Record, frozen=True):
+class PushPullHeader(WireRecord, frozen=True):
     """The start of a full state. `nodes` PushPullNode records follow, and then `user_state_len` bytes from serf."""
 
     nodes: I64 = 0
@@ -164,7 +164,7 @@ class PushPullHeader(Record, frozen=True):
     join: bool = False
 
 
-class PushPullNode(Record, frozen=True):
+class PushPullNode(WireRecord, frozen=True):
     """A node as the sender knows it."""
 
     name: str = ""
@@ -176,20 +176,20 @@ class PushPullNode(Record, frozen=True):
     vsn: bytes = b""
 
 
-class UserHeader(Record, frozen=True):
+class UserHeader(WireRecord, frozen=True):
     """Precedes a message of serf in a stream."""
 
     user_msg_len: I64 = 0
 
 
-class Refusal(Record, frozen=True):
+class StreamRefusal(WireRecord, frozen=True):
     """The reason for a rejected stream."""
 
     kind: ClassVar = MessageType.ERROR
     error: str = ""
 
 
-class Compressed(Record, frozen=True):
+class Compressed(WireRecord, frozen=True):
     """A compressed message. The only `algo` is 0, for LZW."""
 
     kind: ClassVar = MessageType.COMPRESS
@@ -197,27 +197,29 @@ class Compressed(Record, frozen=True):
     buf: bytes = b""
 
 
-Message: TypeAlias = Ping | IndirectPing | Ack | Nack | Suspect | Alive | Dead | User
+Message: TypeAlias = GossipPing | IndirectPing | GossipAck | Nack | Suspect | Alive | Dead | UserMessage
 """The messages that a packet can carry."""
 
-REPEATED: Final = 2048
+DECODE_CACHE_ENTRIES: Final = 2048
 """How many decoded messages are kept. Each broadcast arrives about ten times, from different nodes."""
-_CLASS_BY_TYPE: Final = {int(kind.kind): kind for kind in (Ping, IndirectPing, Ack, Nack, Suspect, Alive, Dead)}
+_CLASS_BY_TYPE: Final = {
+    int(kind.kind): kind for kind in (GossipPing, IndirectPing, GossipAck, Nack, Suspect, Alive, Dead)
+}
 
 
-def encode_message(message: Message | Refusal | Compressed) -> bytes:
+def encode_message(message: Message | StreamRefusal | Compressed) -> bytes:
     """Encode a message, with its kind as the first byte."""
-    if isinstance(message, User):
+    if isinstance(message, UserMessage):
         return bytes((MessageType.USER,)) + message.body
     return bytes((message.kind,)) + encode(message)
 
 
-@lru_cache(REPEATED)
+@lru_cache(DECODE_CACHE_ENTRIES)
 def decode_message(data: bytes) -> Message | None:
     """Decode a message. Returns None for an unknown kind, which a newer peer may send. Raises CodecError."""
     if not data:
         raise CodecError("the message is empty")
     if data[0] == MessageType.USER:
-        return User(data[1:])
+        return UserMessage(data[1:])
     kind = _CLASS_BY_TYPE.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]

@@ -23,7 +23,7 @@ class CodecError(Exception):
     """The data is invalid."""
 
 
-class Incomplete(CodecError):
+class IncompleteDataError(CodecError):
     """The data ends within a value."""
 
 
@@ -33,7 +33,7 @@ def unpack(data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[Valu
     try:
         return _unpack(data, offset, MAX_DEPTH, [values])
     except (IndexError, struct.error):
-        raise Incomplete("the value is cut off") from None
+        raise IncompleteDataError("the value is cut off") from None
 
 
 _NUMBER_FORMATS: Final[dict[int, struct.Struct]] = {
@@ -84,14 +84,14 @@ def _unpack(data: bytes, offset: int, depth: int, budget: list[int]) -> tuple[Va
 def _read_length(data: bytes, offset: int, size: int) -> tuple[int, int]:
     end = offset + size
     if end > len(data):
-        raise Incomplete("a length is cut off")
+        raise IncompleteDataError("a length is cut off")
     return int.from_bytes(data[offset:end], "big"), end
 
 
 def _read_raw(data: bytes, offset: int, length: int) -> tuple[bytes, int]:
     end = offset + length
     if end > len(data):
-        raise Incomplete("text is cut off")
+        raise IncompleteDataError("text is cut off")
     return data[offset:end], end
 
 

@@ -25,7 +25,7 @@ from dkronpy.cluster.gossip.codec.msgpack import (
     unpack,
 )
 
-MAX_TEXT: Final = 4096
+MAX_TEXT_BYTES: Final = 4096
 """The most bytes in a text: a name, an error, a regular expression."""
 
 _ABBREVIATIONS: Final = {"ltime": "LTime", "ltimes": "LTimes", "id": "ID", "cc": "CC", "ip": "IP"}
@@ -36,7 +36,7 @@ def go_name(field: str) -> str:
     return "".join(_ABBREVIATIONS.get(word) or word.capitalize() for word in field.split("_"))
 
 
-class Record(msgspec.Struct, frozen=True, gc=False, rename=go_name):
+class WireRecord(msgspec.Struct, frozen=True, gc=False, rename=go_name):
     """A map on the wire. The default of every field must be its zero value."""
 
 
@@ -46,12 +46,12 @@ U32 = Annotated[int, range(1 << 32)]
 U63 = Annotated[int, range(1 << 63)]
 I64 = Annotated[int, range(-(1 << 63), 1 << 63)]
 
-R = TypeVar("R", bound=Record)
+R = TypeVar("R", bound=WireRecord)
 _Reader = Callable[[Value], Any]
 _Writer = Callable[[Any], bytes]
 
 
-def encode(record: Record) -> bytes:
+def encode(record: WireRecord) -> bytes:
     """Encode a record as a map."""
     return _record_writer(type(record))(record)
 
@@ -94,7 +94,7 @@ def _reader(hint: Any) -> _Reader:
         return _list_reader(_reader(arguments[0]))
     if origin is dict:
         return _map_reader(_reader(arguments[1]))
-    if isinstance(hint, type) and issubclass(hint, Record):
+    if isinstance(hint, type) and issubclass(hint, WireRecord):
         return _record_reader(hint)
     return _PLAIN_READERS[hint]
 
@@ -127,8 +127,8 @@ def _map_reader(reader: _Reader) -> _Reader:
 
 
 def _read_text(value: Value) -> str:
-    if not isinstance(value, bytes) or len(value) > MAX_TEXT:
-        raise CodecError(f"expected text of at most {MAX_TEXT} bytes")
+    if not isinstance(value, bytes) or len(value) > MAX_TEXT_BYTES:
+        raise CodecError(f"expected text of at most {MAX_TEXT_BYTES} bytes")
     try:
         return value.decode()
     except UnicodeDecodeError:
@@ -164,13 +164,13 @@ _PLAIN_READERS: Final[dict[Any, _Reader]] = {
 
 
 @cache
-def _record_writer(kind: type[Record]) -> Callable[[Record], bytes]:
+def _record_writer(kind: type[WireRecord]) -> Callable[[WireRecord], bytes]:
     hints = get_type_hints(kind, include_extras=True)
     ordered = sorted(msgspec.structs.fields(kind), key=lambda field: field.encode_name)  # as Go does
     fields = [(pack(field.encode_name), field.name, _writer(hints[field.name])) for field in ordered]
     head = pack_map_head(len(fields))
 
-    def write(record: Record) -> bytes:
+    def write(record: WireRecord) -> bytes:
         parts = [head]
         for key, name, writer in fields:
             parts.append(key)
@@ -186,7 +186,7 @@ def _writer(hint: Any) -> _Writer:
         return pack_int
     if origin is tuple:
         return _list_writer(_writer(get_args(hint)[0]))
-    if isinstance(hint, type) and not isinstance(hint, types.GenericAlias) and issubclass(hint, Record):
+    if isinstance(hint, type) and not isinstance(hint, types.GenericAlias) and issubclass(hint, WireRecord):
         return _record_writer(hint)
     return pack_raw if hint is bytes else pack
 

@@ -10,9 +10,9 @@ from typing import ClassVar, Final, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import field
 
-from dkronpy.cluster.gossip.codec.messages import REPEATED, Address, ip_bytes, ip_text
+from dkronpy.cluster.gossip.codec.messages import DECODE_CACHE_ENTRIES, GossipAddress, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import MAX_VALUES, CodecError
-from dkronpy.cluster.gossip.codec.records import I64, U8, U16, U32, U63, Record, decode, encode
+from dkronpy.cluster.gossip.codec.records import I64, U8, U16, U32, U63, WireRecord, decode, encode
 
 LTime = U63
 """A Lamport time."""
@@ -56,7 +56,7 @@ class FilterKind(IntEnum):
     """Selects members by a regular expression for a tag."""
 
 
-class LeaveIntent(Record, frozen=True):
+class LeaveIntent(WireRecord, frozen=True):
     """The node is leaving. If another node sent this, the failed node is declared to have left. `prune` means to forget
     it at once."""
 
@@ -66,7 +66,7 @@ class LeaveIntent(Record, frozen=True):
     prune: bool = False
 
 
-class JoinIntent(Record, frozen=True):
+class JoinIntent(WireRecord, frozen=True):
     """The node has joined. Overrides an older LeaveIntent."""
 
     kind: ClassVar = SerfKind.JOIN
@@ -74,21 +74,21 @@ class JoinIntent(Record, frozen=True):
     node: str = ""
 
 
-class PastEvent(Record, frozen=True):
+class PastEvent(WireRecord, frozen=True):
     """An event in a push/pull."""
 
     name: str = ""
     payload: bytes = b""
 
 
-class PastEvents(Record, frozen=True):
+class PastEvents(WireRecord, frozen=True):
     """The events of one Lamport time."""
 
     ltime: LTime = 0
     events: tuple[PastEvent, ...] = ()
 
 
-class SerfState(Record, frozen=True):
+class SerfState(WireRecord, frozen=True):
     """Serf's part of a push/pull: its clocks, when each member last joined or left, and recent events."""
 
     kind: ClassVar = SerfKind.PUSH_PULL
@@ -100,7 +100,7 @@ class SerfState(Record, frozen=True):
     query_ltime: LTime = 0
 
 
-class UserEvent(Record, frozen=True):
+class UserEvent(WireRecord, frozen=True):
     """A user event for all members."""
 
     kind: ClassVar = SerfKind.EVENT
@@ -111,7 +111,7 @@ class UserEvent(Record, frozen=True):
     """Whether receivers may coalesce events of the same name. Serf defines the field, and dkronpy ignores it."""
 
 
-class Query(Record, frozen=True):
+class SerfQuery(WireRecord, frozen=True):
     """A query for all members that pass the filters. `timeout` is in ns."""
 
     kind: ClassVar = SerfKind.QUERY
@@ -128,7 +128,7 @@ class Query(Record, frozen=True):
     payload: bytes = b""
 
 
-class Response(Record, frozen=True):
+class SerfResponse(WireRecord, frozen=True):
     """An answer to a query, or its acknowledgement."""
 
     kind: ClassVar = SerfKind.RESPONSE
@@ -139,14 +139,14 @@ class Response(Record, frozen=True):
     payload: bytes = b""
 
 
-class TagFilter(Record, frozen=True):
+class TagFilter(WireRecord, frozen=True):
     """An RE2 expression that must match anywhere in the tag's value."""
 
     tag: str = ""
     expr: str = ""
 
 
-class UdpAddr(Record, frozen=True):
+class UdpAddr(WireRecord, frozen=True):
     """Go's net.UDPAddr."""
 
     ip: bytes = b""
@@ -154,21 +154,21 @@ class UdpAddr(Record, frozen=True):
     zone: str = ""
 
 
-class RelayHeader(Record, frozen=True):
+class RelayHeader(WireRecord, frozen=True):
     """The receiver of the message that follows."""
 
     dest_addr: UdpAddr = UdpAddr()
     dest_name: str = ""
 
 
-class KeyRequest(Record, frozen=True):
+class KeyRequest(WireRecord, frozen=True):
     """A key to install, use or remove."""
 
     kind: ClassVar = SerfKind.KEY_REQUEST
     key: bytes = b""
 
 
-class KeyResponse(Record, frozen=True):
+class KeyResponse(WireRecord, frozen=True):
     """The result of a key operation, or a list of keys in base64."""
 
     kind: ClassVar = SerfKind.KEY_RESPONSE
@@ -178,7 +178,7 @@ class KeyResponse(Record, frozen=True):
     primary_key: str = ""
 
 
-class WireMember(Record, frozen=True):
+class WireMember(WireRecord, frozen=True):
     """A member, in the answer to a conflict query."""
 
     kind: ClassVar = SerfKind.CONFLICT_RESPONSE
@@ -195,19 +195,19 @@ class WireMember(Record, frozen=True):
     delegate_cur: U8 = 0
 
 
-SerfMessage: TypeAlias = LeaveIntent | JoinIntent | UserEvent | Query | Response
+SerfMessage: TypeAlias = LeaveIntent | JoinIntent | UserEvent | SerfQuery | SerfResponse
 Payload: TypeAlias = SerfMessage | SerfState | KeyRequest | KeyResponse | WireMember
 P = TypeVar("P", SerfState, KeyRequest, KeyResponse, WireMember)
 
 _CLASS_BY_KIND: Final[dict[int, type[SerfMessage]]] = {
-    kind.kind: kind for kind in (LeaveIntent, JoinIntent, UserEvent, Query, Response)
+    kind.kind: kind for kind in (LeaveIntent, JoinIntent, UserEvent, SerfQuery, SerfResponse)
 }
 
 
 class Relay(NamedTuple):
     """A request to forward the serf message `body` to the node `name`."""
 
-    to: Address
+    to: GossipAddress
     name: str
     body: bytes
 
@@ -217,13 +217,13 @@ def encode_serf(message: Payload) -> bytes:
     return bytes((message.kind,)) + encode(message)
 
 
-def encode_relay(to: Address, name: str, body: bytes) -> bytes:
+def encode_relay(to: GossipAddress, name: str, body: bytes) -> bytes:
     """Wrap the serf message `body` with the address to which it should be forwarded."""
     header = RelayHeader(UdpAddr(ip_bytes(to.host), to.port), name)
     return bytes((SerfKind.RELAY,)) + encode(header) + body
 
 
-@lru_cache(REPEATED)
+@lru_cache(DECODE_CACHE_ENTRIES)
 def decode_serf(data: bytes) -> SerfMessage | Relay | None:
     """Decode a message. Returns None for an unknown kind. Raises CodecError."""
     if not data:
@@ -232,7 +232,9 @@ def decode_serf(data: bytes) -> SerfMessage | Relay | None:
         header, offset = decode(RelayHeader, data, 1)
         if header.dest_addr.port not in range(1 << 16):
             raise CodecError(f"{header.dest_addr.port} is not a port")
-        return Relay(Address(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[offset:])
+        return Relay(
+            GossipAddress(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[offset:]
+        )
     kind = _CLASS_BY_KIND.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]
 

@@ -12,7 +12,7 @@ from collections import deque
 from typing import Final
 
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.codec.records import Record, decode, encode
+from dkronpy.cluster.gossip.codec.records import WireRecord, decode, encode
 from dkronpy.core.values.units import SECOND, DurationNs
 
 _DIMENSIONS: Final = 8
@@ -31,7 +31,7 @@ _PAYLOAD_VERSION: Final = b"\x01"
 """The first byte of the payload in answers to pings."""
 
 
-class Coordinate(Record, frozen=True):
+class Coordinate(WireRecord, frozen=True):
     """A position, in seconds, with its uncertainty `error`."""
 
     vec: tuple[float, ...] = (0.0,) * _DIMENSIONS
@@ -40,7 +40,7 @@ class Coordinate(Record, frozen=True):
     height: float = _MIN_HEIGHT_SECONDS
 
     @property
-    def valid(self) -> bool:
+    def is_valid(self) -> bool:
         """Whether all numbers are finite and present."""
         numbers = (*self.vec, self.error, self.adjustment, self.height)
         return len(self.vec) == _DIMENSIONS and all(map(math.isfinite, numbers))
@@ -84,7 +84,7 @@ class LocalCoordinate:
         if payload[:1] != _PAYLOAD_VERSION:
             raise CodecError(f"{name} sent a coordinate of the unknown version {payload[0]}")
         other, _ = decode(Coordinate, payload, 1)
-        if not other.valid:
+        if not other.is_valid:
             raise CodecError(f"{name} sent an invalid coordinate")
         if round_trip > _MAX_ROUND_TRIP_NS:
             return
@@ -93,7 +93,7 @@ class LocalCoordinate:
         seconds = sorted(samples)[len(samples) // 2]
         moved = self._update_adjustment(self._apply_vivaldi(other, seconds), other, seconds)
         moved = self._apply_gravity(moved)
-        if not moved.valid:
+        if not moved.is_valid:
             self.resets += 1
             moved = Coordinate()
         self.coordinate = moved

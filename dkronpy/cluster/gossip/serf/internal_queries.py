@@ -9,24 +9,24 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from dkronpy.cluster.gossip.codec.framing import Keyring, KeyringError
-from dkronpy.cluster.gossip.codec.messages import Address, ip_bytes, ip_text
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring, KeyringError
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.codec.serf_messages import (
     KeyRequest,
     KeyResponse,
-    Query,
-    Response,
+    SerfQuery,
+    SerfResponse,
     WireMember,
     decode_as,
     encode_serf,
 )
-from dkronpy.cluster.gossip.context import Context, KeyringChanged, NameLost
-from dkronpy.cluster.gossip.profile import Profile
-from dkronpy.cluster.gossip.serf.members import Members
-from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE, Queries
-from dkronpy.cluster.gossip.swim.nodes import Node
-from dkronpy.cluster.gossip.swim.outlet import suspicion_timeout
+from dkronpy.cluster.gossip.context import GossipContext, KeyringChanged, NameLost
+from dkronpy.cluster.gossip.profile import GossipProfile
+from dkronpy.cluster.gossip.serf.members import MemberTable
+from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE_BYTES, QueryManager
+from dkronpy.cluster.gossip.swim.nodes import SwimNode
+from dkronpy.cluster.gossip.swim.sender import suspicion_timeout
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.values.units import DurationNs
 
@@ -35,7 +35,7 @@ log = logging.getLogger(__name__)
 # ---- The queries that serf itself answers: reachability, name conflicts, and the keyring.
 
 
-class InternalName(StrEnum):
+class InternalQueryName(StrEnum):
     PING = "_serf_ping"
     """This query has no answer besides its acknowledgement."""
     CONFLICT = "_serf_conflict"
@@ -51,26 +51,26 @@ class InternalName(StrEnum):
 class InternalQueries:
     """Answers internal queries. `_keyring` is None if gossip isn't encrypted."""
 
-    _context: Context
+    _context: GossipContext
     _me: str
-    _members: Members
-    _keyring: Keyring | None
+    _members: MemberTable
+    _keyring: GossipKeyring | None
 
-    def answer(self, query: Query) -> bytes | None:
+    def answer(self, query: SerfQuery) -> bytes | None:
         """Return this node's answer, or None."""
         match query.name:
-            case InternalName.CONFLICT:
+            case InternalQueryName.CONFLICT:
                 return self._vote_on_name(query.payload.decode(errors="replace"))
-            case InternalName.LIST_KEYS:
+            case InternalQueryName.LIST_KEYS:
                 return self._list_keys(query)
-            case InternalName.INSTALL_KEY:
-                return self._change_keyring(query, Keyring.add)
-            case InternalName.USE_KEY:
-                return self._change_keyring(query, Keyring.use)
-            case InternalName.REMOVE_KEY:
-                return self._change_keyring(query, Keyring.remove)
-            case InternalName.REMOVED_KEYS if self._keyring is not None:
-                return " ".join(self._keyring.removed).encode()
+            case InternalQueryName.INSTALL_KEY:
+                return self._change_keyring(query, GossipKeyring.add)
+            case InternalQueryName.USE_KEY:
+                return self._change_keyring(query, GossipKeyring.set_primary)
+            case InternalQueryName.REMOVE_KEY:
+                return self._change_keyring(query, GossipKeyring.remove)
+            case InternalQueryName.REMOVED_KEYS if self._keyring is not None:
+                return " ".join(self._keyring.removed_digests).encode()
             case _:
                 return None
 
@@ -96,7 +96,7 @@ class InternalQueries:
             )
         )
 
-    def _change_keyring(self, query: Query, change: Callable[[Keyring, bytes], None]) -> bytes:
+    def _change_keyring(self, query: SerfQuery, change: Callable[[GossipKeyring, bytes], None]) -> bytes:
         if self._keyring is None:
             return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
         try:
@@ -108,14 +108,14 @@ class InternalQueries:
         self._context.emit(KeyringChanged())
         return encode_serf(KeyResponse(True))
 
-    def _list_keys(self, query: Query) -> bytes:
+    def _list_keys(self, query: SerfQuery) -> bytes:
         """Return as many keys as fit into the answer."""
         if self._keyring is None:
             return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
         keys = [base64.b64encode(key).decode() for key in self._keyring.keys]
         answer = encode_serf(KeyResponse(True, "", tuple(keys), keys[0]))
         for count in range(len(keys) - 1, -1, -1):
-            if len(encode_serf(Response(query.ltime, query.id, self._me, 0, answer))) <= MAX_RESPONSE:
+            if len(encode_serf(SerfResponse(query.ltime, query.id, self._me, 0, answer))) <= MAX_RESPONSE_BYTES:
                 break
             message = f"truncated: the first {count} of {len(keys)} keys"
             answer = encode_serf(KeyResponse(True, message, tuple(keys[:count]), keys[0]))
@@ -128,25 +128,25 @@ _PROPAGATION_ROUNDS: Final = 5
 """Gossip rounds after which a broadcast has almost certainly reached all nodes."""
 
 
-class Conflicts:
+class NameConflictResolver:
     """Handles conflicts about this node's own name."""
 
-    def __init__(self, context: Context, profile: Profile, swim: Swim, queries: Queries) -> None:
+    def __init__(self, context: GossipContext, profile: GossipProfile, swim: Swim, queries: QueryManager) -> None:
         self._context = context
         self._profile = profile
         self._swim = swim
         self._queries = queries
-        self._other: Address | None = None
+        self._other: GossipAddress | None = None
         """The other node with this name, until the votes are counted."""
 
-    def on_conflict(self, node: Node, address: Address) -> None:
+    def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         """Handle a report that a node at `address` has the same name as `node`."""
         if node is not self._swim.me:
             log.warning("two nodes are called %s: one at %s, one at %s", node.name, node.address, address)
             return
         if self._other is None:
             log.info("another %s was reported at %s; the members will vote on the name", node.name, address)
-            self._context.after(self._vote_delay(), self._announce_before_vote)
+            self._context.call_later(self._vote_delay(), self._announce_before_vote)
         self._other = address
 
     def _vote_delay(self) -> DurationNs:
@@ -158,10 +158,10 @@ class Conflicts:
     def _announce_before_vote(self) -> None:
         """Before the vote, announce this node to all members that don't consider the other one alive."""
         self._swim.announce()
-        self._context.after(_PROPAGATION_ROUNDS * self._profile.gossip_interval, self._vote)
+        self._context.call_later(_PROPAGATION_ROUNDS * self._profile.gossip_interval, self._vote)
 
     def _vote(self) -> None:
-        self._queries.ask(InternalName.CONFLICT, self._swim.me.name.encode(), collect=self._count_votes)
+        self._queries.send(InternalQueryName.CONFLICT, self._swim.me.name.encode(), collect=self._count_votes)
 
     def _count_votes(self, answers: dict[str, bytes]) -> None:
         """Count the votes. This node gives up the name unless it has a majority. Without votes nothing happens."""
@@ -175,7 +175,7 @@ class Conflicts:
     def _is_vote_for_self(self, voter: str, payload: bytes) -> bool:
         try:
             member = decode_as(WireMember, payload)
-            return Address(ip_text(member.addr), member.port) == self._swim.me.address
+            return GossipAddress(ip_text(member.addr), member.port) == self._swim.me.address
         except CodecError as error:
             log.warning("can't read the vote of %s: %s", voter, error)
             return False

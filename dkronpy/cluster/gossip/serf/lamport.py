@@ -31,33 +31,33 @@ class LamportClock:
 
 # ---- Remembers recent events and queries by Lamport time, so that each is handled only once.
 
-KEPT: Final = 512
-MAX_ITEMS: Final = 64
+MAX_REMEMBERED_TIMES: Final = 512
+MAX_ITEMS_PER_TIME: Final = 64
 """The most items of one Lamport time. There are several if nodes act at the same time."""
 
 T = TypeVar("T", bound=Hashable)
 
 
-class Recent(Generic[T]):
+class RecentItems(Generic[T]):
     """A ring buffer of the items of recent Lamport times. Older items, and items before `min_time`, never count as
     new."""
 
     def __init__(self, min_time: int) -> None:
-        self.least = min_time
+        self.min_time = min_time
         self._times: dict[int, tuple[int, dict[T, None]]] = {}
 
     def add(self, ltime: int, item: T, clock: int) -> bool:
         """Add an item. Returns whether it is new. `clock` is the current Lamport time."""
-        if ltime < self.least or ltime + KEPT < clock:
+        if ltime < self.min_time or ltime + MAX_REMEMBERED_TIMES < clock:
             return False
-        slot = ltime % KEPT
+        slot = ltime % MAX_REMEMBERED_TIMES
         slot_time, items = self._times.get(slot, (-1, {}))
         if slot_time != ltime:
             if slot_time > ltime:
                 return False
             items = dict[T, None]()
             self._times[slot] = ltime, items
-        if item in items or len(items) >= MAX_ITEMS:
+        if item in items or len(items) >= MAX_ITEMS_PER_TIME:
             return False
         items[item] = None
         return True

@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.cluster.gossip.codec.messages import Address, NodeState
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, NodeState
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack, unpack
 from dkronpy.cluster.gossip.codec.serf_messages import JoinIntent, LeaveIntent
-from dkronpy.cluster.gossip.context import Context, MembersChanged
-from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.context import GossipContext, MembersChanged
+from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.lamport import LamportClock
-from dkronpy.cluster.gossip.swim.nodes import MAX_META, Node
+from dkronpy.cluster.gossip.swim.nodes import MAX_META_BYTES, SwimNode
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import TimeNs
 
@@ -34,9 +34,9 @@ class TagsError(ValueError):
 def encode_tags(tags: Mapping[str, str]) -> bytes:
     """Encode tags for gossip. Raises TagsError if they are too large."""
     meta = _TAGS_PREFIX + pack(dict(tags))
-    if len(meta) > MAX_META:
+    if len(meta) > MAX_META_BYTES:
         raise TagsError(
-            f"the node's tags need {len(meta)} bytes, {len(meta) - MAX_META} more than gossip can carry: "
+            f"the node's tags need {len(meta)} bytes, {len(meta) - MAX_META_BYTES} more than gossip can carry: "
             "use fewer or shorter ones"
         )
     return meta
@@ -67,7 +67,7 @@ _MAX_INTENTS: Final = 1024
 
 
 @dataclass(eq=False, slots=True)
-class Known:
+class MemberEntry:
     """A member, and the Lamport time at which it last joined or left."""
 
     member: Member
@@ -79,8 +79,8 @@ class Known:
         return self.member.status
 
     @property
-    def address(self) -> Address:
-        return Address(self.member.addr, self.member.port)
+    def address(self) -> GossipAddress:
+        return GossipAddress(self.member.addr, self.member.port)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,19 +91,19 @@ class _Intent:
 
 
 @dataclass(eq=False, repr=False)
-class Members:
+class MemberTable:
     """All members, by name. Calls `_refute` when others wrongly report that this node is leaving, and `_on_forget` with
     the name of a member that was removed."""
 
-    _context: Context
-    _profile: Profile
+    _context: GossipContext
+    _profile: GossipProfile
     _me: str
     _clock: LamportClock
     _refute: Callable[[], None]
     _on_forget: Callable[[str], None]
 
     def __post_init__(self) -> None:
-        self._entries: dict[str, Known] = {}
+        self._entries: dict[str, MemberEntry] = {}
         self._sorted: Sequence[Member] | None = None
         self._intents: dict[str, _Intent] = {}
         self.leaving = False
@@ -112,13 +112,13 @@ class Members:
     def __len__(self) -> int:
         return len(self._entries)
 
-    def __iter__(self) -> Iterator[Known]:
+    def __iter__(self) -> Iterator[MemberEntry]:
         return iter(self._entries.values())
 
-    def get(self, name: str) -> Known | None:
+    def get(self, name: str) -> MemberEntry | None:
         return self._entries.get(name)
 
-    def by_name(self) -> Sequence[Member]:
+    def sorted_by_name(self) -> Sequence[Member]:
         """Return the members, sorted by name. The result is the same object until a member changes."""
         if self._sorted is None:
             self._sorted = tuple(sorted((entry.member for entry in self), key=lambda member: member.name))
@@ -127,12 +127,12 @@ class Members:
     def count(self, status: MemberStatus) -> int:
         return sum(entry.status is status for entry in self)
 
-    def of(self, status: MemberStatus) -> list[Known]:
+    def with_status(self, status: MemberStatus) -> list[MemberEntry]:
         return [entry for entry in self if entry.status is status]
 
     # ---- reports from SWIM
 
-    def joined(self, node: Node) -> None:
+    def on_join(self, node: SwimNode) -> None:
         entry = self._entries.get(node.name)
         status, ltime = MemberStatus.ALIVE, 0
         if entry is None:
@@ -140,13 +140,13 @@ class Members:
             if intent is not None:
                 ltime = intent.ltime
                 status = MemberStatus.LEAVING if intent.leaving else MemberStatus.ALIVE
-            self._entries[node.name] = Known(_member(node, status), ltime)
+            self._entries[node.name] = MemberEntry(_member(node, status), ltime)
         else:
             entry.member, entry.gone_at = _member(node, status), 0
         log.info("member %s joined at %s", node.name, node.address)
         self._changed()
 
-    def left(self, node: Node) -> None:
+    def on_leave(self, node: SwimNode) -> None:
         """Mark a node that is gone as failed, or as left if it had announced that it was leaving."""
         entry = self._entries.get(node.name)
         if entry is None or entry.status not in (MemberStatus.ALIVE, MemberStatus.LEAVING):
@@ -156,7 +156,7 @@ class Members:
         entry.gone_at = self._context.now
         log.info("member %s %s", node.name, "left" if is_graceful else "failed")
 
-    def updated(self, node: Node) -> None:
+    def on_update(self, node: SwimNode) -> None:
         """Take over a node's new tags or address."""
         entry = self._entries.get(node.name)
         if entry is not None:
@@ -165,7 +165,7 @@ class Members:
 
     # ---- messages from members. Both methods return whether the message is new
 
-    def leave_intent(self, leave: LeaveIntent) -> bool:
+    def handle_leave_intent(self, leave: LeaveIntent) -> bool:
         """Handle the announcement that a member is leaving, or that a failed member should count as left."""
         self._clock.witness(leave.ltime)
         entry = self._entries.get(leave.node)
@@ -185,7 +185,7 @@ class Members:
             self._prune(entry)
         return True
 
-    def join_intent(self, join: JoinIntent) -> bool:
+    def handle_join_intent(self, join: JoinIntent) -> bool:
         """Handle the announcement that a member has joined, which overrides an older leave intent."""
         self._clock.witness(join.ltime)
         entry = self._entries.get(join.node)
@@ -208,11 +208,11 @@ class Members:
         self._intents[name] = _Intent(leaving, ltime, self._context.now)
         return True
 
-    def _prune(self, entry: Known) -> None:
+    def _prune(self, entry: MemberEntry) -> None:
         """Forget a member. If it is still leaving, wait until it must have left."""
         if entry.status is MemberStatus.LEAVING:
             delay = self._profile.broadcast_timeout + self._profile.leave_delay
-            self._context.after(delay, lambda: self._forget(entry))
+            self._context.call_later(delay, lambda: self._forget(entry))
         else:
             self._forget(entry)
 
@@ -232,7 +232,7 @@ class Members:
         old = now - self._profile.intent_timeout
         self._intents = {name: intent for name, intent in self._intents.items() if intent.at >= old}
 
-    def _forget(self, entry: Known) -> None:
+    def _forget(self, entry: MemberEntry) -> None:
         name = entry.member.name
         if self._entries.get(name) is entry and name != self._me:
             del self._entries[name]
@@ -240,7 +240,7 @@ class Members:
             self._on_forget(name)
             self._changed()
 
-    def _set_status(self, entry: Known, status: MemberStatus) -> None:
+    def _set_status(self, entry: MemberEntry, status: MemberStatus) -> None:
         entry.member = entry.member.with_status(status)
         self._changed()
 
@@ -249,6 +249,6 @@ class Members:
         self._context.emit(MembersChanged())
 
 
-def _member(node: Node, status: MemberStatus) -> Member:
+def _member(node: SwimNode, status: MemberStatus) -> Member:
     tags = decode_tags(node.meta)
     return Member(node.name, node.address.host, node.address.port, tags, status, *node.versions, limits=None)

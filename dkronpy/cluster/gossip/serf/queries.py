@@ -9,39 +9,39 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
-from dkronpy.cluster.gossip.codec.messages import Address, User, ip_bytes, ip_text
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, UserMessage, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack, unpack
 from dkronpy.cluster.gossip.codec.records import decode, encode
 from dkronpy.cluster.gossip.codec.serf_messages import (
     FilterKind,
-    Query,
     QueryFlags,
-    Response,
+    SerfQuery,
+    SerfResponse,
     TagFilter,
     encode_relay,
     encode_serf,
 )
-from dkronpy.cluster.gossip.context import Context, QueryAcked, QueryAnswered, QueryClosed
-from dkronpy.cluster.gossip.profile import Profile
-from dkronpy.cluster.gossip.serf.lamport import LamportClock, Recent
-from dkronpy.cluster.gossip.serf.members import Members
-from dkronpy.cluster.gossip.swim.outlet import Broadcasts
+from dkronpy.cluster.gossip.context import GossipContext, QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.cluster.gossip.profile import GossipProfile
+from dkronpy.cluster.gossip.serf.lamport import LamportClock, RecentItems
+from dkronpy.cluster.gossip.serf.members import MemberTable
+from dkronpy.cluster.gossip.swim.sender import BroadcastQueue
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import MemberStatus
-from dkronpy.core.values.go_pattern import PatternError, found
+from dkronpy.core.values.go_pattern import PatternError, matches_go_pattern
 from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
 
-MAX_QUERY: Final = 1024
-MAX_RESPONSE: Final = 1024
+MAX_QUERY_BYTES: Final = 1024
+MAX_RESPONSE_BYTES: Final = 1024
 """The most bytes in these messages, which must fit into a datagram."""
 MAX_FILTERS: Final = 8
 _MAX_RELAYS: Final = 5
 _MIN_PROTOCOL_FOR_RELAY: Final = 5
 
 
-Collect: TypeAlias = Callable[[dict[str, bytes]], None]
+AnswerCallback: TypeAlias = Callable[[dict[str, bytes]], None]
 """Called with all answers by member, when the query closes."""
 
 
@@ -50,36 +50,36 @@ class _OpenQuery:
     """An open query of this node."""
 
     id: int
-    collect: Collect | None
+    collect: AnswerCallback | None
     acks: set[str] = field(default_factory=set[str])
     answers: dict[str, bytes] = field(default_factory=dict[str, bytes])
 
 
 @dataclass(eq=False, repr=False)
-class Queries:
+class QueryManager:
     """Sends this node's queries, and responds to incoming ones with the result of `_answer`, unless that is None."""
 
-    _context: Context
-    _profile: Profile
+    _context: GossipContext
+    _profile: GossipProfile
     _swim: Swim
-    _members: Members
+    _members: MemberTable
     _clock: LamportClock
-    _answer: Callable[[Query], bytes | None]
+    _answer: Callable[[SerfQuery], bytes | None]
 
     def __post_init__(self) -> None:
-        self._recent = Recent[int](self._clock.time)
+        self._recent = RecentItems[int](self._clock.time)
         self._open: dict[int, _OpenQuery] = {}
         """This node's open queries, by their Lamport time."""
-        self.broadcasts = Broadcasts()
+        self.broadcasts = BroadcastQueue()
 
-    def timeout(self) -> DurationNs:
+    def default_timeout(self) -> DurationNs:
         """Return how long a query stays open. In this time it almost certainly reaches all members, and they answer."""
         alive = self._members.count(MemberStatus.ALIVE)
         return self._profile.gossip_interval * self._profile.query_mult * math.ceil(math.log10(alive + 1))
 
     # ---- queries of this node
 
-    def ask(
+    def send(
         self,
         name: str,
         payload: bytes = b"",
@@ -89,7 +89,7 @@ class Queries:
         ack: bool = False,
         relays: int = 0,
         timeout: DurationNs = 0,
-        collect: Collect | None = None,
+        collect: AnswerCallback | None = None,
     ) -> int:
         """Query all members, or those with these names or with tags that match these regular expressions. Returns the
         id that the query's effects carry.
@@ -98,7 +98,7 @@ class Queries:
         filters = [bytes((FilterKind.NODE,)) + pack(list(nodes))] if nodes else []
         filters += [bytes((FilterKind.TAG,)) + encode(TagFilter(tag, expr)) for tag, expr in (tags or {}).items()]
         me = self._swim.me
-        query = Query(
+        query = SerfQuery(
             self._clock.time,
             self._context.rng.randrange(1 << 31),
             ip_bytes(me.address.host),
@@ -107,18 +107,18 @@ class Queries:
             tuple(filters),
             QueryFlags.ACK if ack else 0,
             relays,
-            timeout or self.timeout(),
+            timeout or self.default_timeout(),
             name,
             payload,
         )
         encoded = encode_serf(query)
-        if len(encoded) > MAX_QUERY:
-            raise ValueError(f"the query has {len(encoded)} bytes, and at most {MAX_QUERY} are allowed")
+        if len(encoded) > MAX_QUERY_BYTES:
+            raise ValueError(f"the query has {len(encoded)} bytes, and at most {MAX_QUERY_BYTES} are allowed")
         self._open[query.ltime] = _OpenQuery(query.id, collect)
-        self._context.after(query.timeout, lambda: self.close(query.id))
+        self._context.call_later(query.timeout, lambda: self.close(query.id))
         self.on_query(query)
         self.broadcasts.add(encoded)
-        self._swim.outlet.wake()
+        self._swim.sender.wake()
         return query.id
 
     def close(self, query_id: int) -> None:
@@ -130,7 +130,7 @@ class Queries:
                     open_query.collect(open_query.answers)
                 break
 
-    def on_response(self, response: Response) -> None:
+    def on_response(self, response: SerfResponse) -> None:
         """Handle an answer. With relays it can arrive several times."""
         open_query = self._open.get(response.ltime)
         if open_query is None or open_query.id != response.id:
@@ -145,7 +145,7 @@ class Queries:
 
     # ---- queries of other nodes
 
-    def on_query(self, query: Query) -> bool:
+    def on_query(self, query: SerfQuery) -> bool:
         """Handle a query. Returns whether to broadcast it."""
         self._clock.witness(query.ltime)
         if not self._recent.add(query.ltime, query.id, self._clock.time):
@@ -174,33 +174,38 @@ class Queries:
         if kind == FilterKind.TAG:
             tag, _ = decode(TagFilter, encoded, 1)
             me = self._members.get(self._swim.me.name)
-            return found(tag.expr, me.member.tags.get(tag.tag, "") if me else "")
+            return matches_go_pattern(tag.expr, me.member.tags.get(tag.tag, "") if me else "")
         raise CodecError(f"filter {kind} is unknown")
 
-    def _respond(self, query: Query, flags: int, payload: bytes) -> None:
-        response = Response(query.ltime, query.id, self._swim.me.name, flags, payload)
+    def _respond(self, query: SerfQuery, flags: int, payload: bytes) -> None:
+        response = SerfResponse(query.ltime, query.id, self._swim.me.name, flags, payload)
         encoded = encode_serf(response)
-        if len(encoded) > MAX_RESPONSE:
+        if len(encoded) > MAX_RESPONSE_BYTES:
             log.error(
-                "the answer to %s has %d bytes, and at most %d are allowed", query.name, len(encoded), MAX_RESPONSE
+                "the answer to %s has %d bytes, and at most %d are allowed",
+                query.name,
+                len(encoded),
+                MAX_RESPONSE_BYTES,
             )
             return
         if query.source_node == self._swim.me.name:
             self.on_response(response)
             return
-        to = Address(ip_text(query.addr), query.port)
-        self._swim.outlet.send_alone(to, [User(encoded)], self._swim.nodes.get(query.source_node))
+        to = GossipAddress(ip_text(query.addr), query.port)
+        self._swim.sender.send_without_broadcasts(to, [UserMessage(encoded)], self._swim.nodes.get(query.source_node))
         self._relay(query, to, encoded)
 
-    def _relay(self, query: Query, to: Address, encoded: bytes) -> None:
+    def _relay(self, query: SerfQuery, to: GossipAddress, encoded: bytes) -> None:
         """Send the answer through other members too, if there are enough."""
         count = min(query.relay_factor, _MAX_RELAYS)
         if not count or len(self._members) < count + 1:
             return
-        relayed = User(encode_relay(to, query.source_node, encoded))
-        peers = self._swim.nodes.some(
+        relayed = UserMessage(encode_relay(to, query.source_node, encoded))
+        peers = self._swim.nodes.sample(
             count,
-            lambda node: node is not self._swim.me and not node.gone and node.protocol_max >= _MIN_PROTOCOL_FOR_RELAY,
+            lambda node: (
+                node is not self._swim.me and not node.is_gone and node.protocol_max >= _MIN_PROTOCOL_FOR_RELAY
+            ),
         )
         for peer in peers:
-            self._swim.outlet.send_alone(peer.address, [relayed], peer)
+            self._swim.sender.send_without_broadcasts(peer.address, [relayed], peer)

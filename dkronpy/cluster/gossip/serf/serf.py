@@ -10,45 +10,45 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.cluster.gossip.codec.framing import Keyring, PushPull
-from dkronpy.cluster.gossip.codec.messages import Address, Message, MessageType, User
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring, PushPull
+from dkronpy.cluster.gossip.codec.messages import GossipAddress, Message, MessageType, UserMessage
 from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     LeaveIntent,
     PastEvent,
     PastEvents,
-    Query,
     Relay,
-    Response,
     SerfMessage,
+    SerfQuery,
+    SerfResponse,
     SerfState,
     UserEvent,
     decode_as,
     decode_serf,
     encode_serf,
 )
-from dkronpy.cluster.gossip.context import Context, EventReceived, LeaveDone, StartPushPull
-from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.context import EventReceived, GossipContext, LeaveDone, StartPushPull
+from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.coordinates import LocalCoordinate
-from dkronpy.cluster.gossip.serf.internal_queries import Conflicts, InternalQueries
-from dkronpy.cluster.gossip.serf.lamport import LamportClock, Recent
-from dkronpy.cluster.gossip.serf.members import Members, encode_tags
-from dkronpy.cluster.gossip.serf.queries import Queries
-from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST, Node
-from dkronpy.cluster.gossip.swim.outlet import Broadcasts, retransmits
+from dkronpy.cluster.gossip.serf.internal_queries import InternalQueries, NameConflictResolver
+from dkronpy.cluster.gossip.serf.lamport import LamportClock, RecentItems
+from dkronpy.cluster.gossip.serf.members import MemberTable, encode_tags
+from dkronpy.cluster.gossip.serf.queries import QueryManager
+from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST_PROTOCOL_VERSIONS, SwimNode
+from dkronpy.cluster.gossip.swim.sender import BroadcastQueue, retransmit_count
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import DurationNs
 
-PROTOCOL: Final = (2, 5, 4)
+SERF_PROTOCOL_VERSIONS: Final = (2, 5, 4)
 """Minimum, maximum and current version of serf's protocol. The current one is 4, as in Dkron."""
-MAX_EVENT: Final = 512
+MAX_EVENT_BYTES: Final = 512
 _MAX_QUEUED_BROADCASTS: Final = 4096
 """The most waiting broadcasts of each kind."""
 _USER_PREFIX: Final = bytes((MessageType.USER,))
 
 
-class Clocks(msgspec.Struct, frozen=True):
+class LamportTimes(msgspec.Struct, frozen=True):
     """The Lamport clocks. They must not go back when a node restarts."""
 
     member: int = 1
@@ -62,29 +62,29 @@ class Serf:
 
     def __init__(
         self,
-        profile: Profile,
+        profile: GossipProfile,
         rng: random.Random,
         *,
         name: str,
-        address: Address,
+        address: GossipAddress,
         tags: Mapping[str, str],
-        keyring: Keyring | None = None,
-        clocks: Clocks = Clocks(),  # noqa: B008
+        keyring: GossipKeyring | None = None,
+        clocks: LamportTimes = LamportTimes(),  # noqa: B008
     ) -> None:
         """Raises TagsError if the tags are too large."""
-        context = Context(rng)
+        context = GossipContext(rng)
         self.profile = profile
         self._context = context
         self.set_time = context.set_time
         self.advance = context.advance
-        self.deadline = context.deadline
-        self.take = context.take
+        self.next_deadline = context.next_deadline
+        self.take_effects = context.take_effects
         self._clock = LamportClock(clocks.member)
         self._event_clock = LamportClock(clocks.event)
         self._query_clock = LamportClock(clocks.query)
-        self._intents = Broadcasts()
-        self._events = Broadcasts()
-        self._recent = Recent[PastEvent](clocks.event)
+        self._intents = BroadcastQueue()
+        self._events = BroadcastQueue()
+        self._recent = RecentItems[PastEvent](clocks.event)
         self._coordinate = LocalCoordinate(rng)
         self._swim = Swim(
             context,
@@ -92,14 +92,14 @@ class Serf:
             self,
             name=name,
             address=address,
-            versions=bytes(MEMBERLIST + PROTOCOL),
+            versions=bytes(MEMBERLIST_PROTOCOL_VERSIONS + SERF_PROTOCOL_VERSIONS),
             meta=encode_tags(tags),
             encrypted=lambda: keyring is not None,
         )
-        self._members = Members(context, profile, name, self._clock, self.announce_join, self._coordinate.forget)
+        self._members = MemberTable(context, profile, name, self._clock, self.announce_join, self._coordinate.forget)
         internal = InternalQueries(context, name, self._members, keyring)
-        self.queries = Queries(context, profile, self._swim, self._members, self._query_clock, internal.answer)
-        self._conflicts = Conflicts(context, profile, self._swim, self.queries)
+        self.queries = QueryManager(context, profile, self._swim, self._members, self._query_clock, internal.answer)
+        self._conflicts = NameConflictResolver(context, profile, self._swim, self.queries)
 
     def start(self) -> None:
         """Announce this node, and start the periodic work."""
@@ -110,16 +110,16 @@ class Serf:
     def _every(self, interval: DurationNs, action: Callable[[], None]) -> None:
         def act() -> None:
             action()
-            self._context.after(interval, act)
+            self._context.call_later(interval, act)
 
-        self._context.after(interval, act)
+        self._context.call_later(interval, act)
 
     # ---- actions of this node
 
     def members(self) -> Sequence[Member]:
         """Return all known members by name, including this node. The result is the same object until a member
         changes."""
-        return self._members.by_name()
+        return self._members.sorted_by_name()
 
     def suspected(self) -> set[str]:
         """Return the names of the members that still count as alive, but have missed a probe and not refuted that."""
@@ -134,13 +134,13 @@ class Serf:
     def announce_join(self) -> None:
         """Announce that this node has joined and isn't leaving. Overrides older messages about it."""
         join = JoinIntent(self._clock.time, self._swim.me.name)
-        self._members.join_intent(join)
+        self._members.handle_join_intent(join)
         self._broadcast(self._intents, encode_serf(join))
 
-    def event(self, name: str, payload: bytes) -> None:
+    def send_event(self, name: str, payload: bytes) -> None:
         """Send a user event to all members. Raises ValueError if it is too large."""
-        if len(name.encode()) + len(payload) > MAX_EVENT:
-            raise ValueError(f"an event's name and payload may have at most {MAX_EVENT} bytes")
+        if len(name.encode()) + len(payload) > MAX_EVENT_BYTES:
+            raise ValueError(f"an event's name and payload may have at most {MAX_EVENT_BYTES} bytes")
         event = UserEvent(self._event_clock.increment(), name, payload)
         self._on_event(event)
         self._broadcast(self._events, encode_serf(event))
@@ -149,8 +149,8 @@ class Serf:
         """Announce that this node is leaving, and emit LeaveDone when that is finished."""
         self._members.leaving = True
         leave = LeaveIntent(self._clock.increment(), self._swim.me.name)
-        self._members.leave_intent(leave)
-        if not self._swim.others_alive():
+        self._members.handle_leave_intent(leave)
+        if not self._swim.has_live_peers():
             self._swim.leave(lambda: self._context.emit(LeaveDone()))
             return
         # Serf's leave intent is broadcast first, and SWIM's own leave message after it.
@@ -158,7 +158,7 @@ class Serf:
             lambda: self._swim.leave(self._with_broadcast_timeout(self._finish_leaving))
         )
         self._intents.add(encode_serf(leave), done=on_intent_sent)
-        self._swim.outlet.wake()
+        self._swim.sender.wake()
 
     def stop(self) -> None:
         """Tell all members that this node is stopping, and may come back. They see it as failed."""
@@ -167,27 +167,27 @@ class Serf:
     def force_leave(self, name: str) -> None:
         """Tell all members that another one has left. If it is alive, it refutes that."""
         leave = LeaveIntent(self._clock.increment(), name)
-        if self._members.leave_intent(leave):
+        if self._members.handle_leave_intent(leave):
             self._broadcast(self._intents, encode_serf(leave))
 
     def _with_broadcast_timeout(self, action: Callable[[], None]) -> Callable[[], None]:
         """Schedule `action` for the broadcast timeout, and return a callback that runs it earlier. Even then it runs
         from a timer, because it may change the queue that is being sent."""
-        timer = self._context.after(self.profile.broadcast_timeout, action)
+        timer = self._context.call_later(self.profile.broadcast_timeout, action)
 
         def early() -> None:
             if timer.action is not None:
                 timer.cancel()
-                self._context.after(0, action)
+                self._context.call_later(0, action)
 
         return early
 
     def _finish_leaving(self) -> None:
-        self._context.after(self.profile.leave_delay, lambda: self._context.emit(LeaveDone()))
+        self._context.call_later(self.profile.leave_delay, lambda: self._context.emit(LeaveDone()))
 
     # ---- input from other nodes. All of these raise CodecError if it is invalid
 
-    def handle(self, message: Message, sender: Address) -> None:
+    def handle(self, message: Message, sender: GossipAddress) -> None:
         """Handle a message from a datagram."""
         self._swim.receive(message, sender)
 
@@ -208,7 +208,7 @@ class Serf:
         return self._swim.me.name
 
     @property
-    def address(self) -> Address:
+    def address(self) -> GossipAddress:
         return self._swim.me.address
 
     # ---- time
@@ -220,7 +220,7 @@ class Serf:
 
     def _reconnect(self) -> None:
         """Try to reach a failed member. All nodes together try each one about once per interval."""
-        failed = self._members.of(MemberStatus.FAILED)
+        failed = self._members.with_status(MemberStatus.FAILED)
         alive = self._members.count(MemberStatus.ALIVE) or 1
         if failed and self._context.rng.random() <= len(failed) / alive:
             self._context.emit(StartPushPull(self._context.rng.choice(failed).address))
@@ -230,24 +230,26 @@ class Serf:
     def receive(self, body: bytes) -> None:
         message = decode_serf(body)
         if isinstance(message, Relay):
-            self._swim.outlet.send_alone(message.to, [User(message.body)], self._swim.nodes.get(message.name))
+            self._swim.sender.send_without_broadcasts(
+                message.to, [UserMessage(message.body)], self._swim.nodes.get(message.name)
+            )
         elif message is not None:
             queue = self._dispatch(message)
             if queue is not None:
                 self._broadcast(queue, body)
 
-    def _dispatch(self, message: SerfMessage) -> Broadcasts | None:
+    def _dispatch(self, message: SerfMessage) -> BroadcastQueue | None:
         """Handle a message. Returns the queue to broadcast it in, or None if it isn't new."""
         match message:
             case LeaveIntent():
-                return self._intents if self._members.leave_intent(message) else None
+                return self._intents if self._members.handle_leave_intent(message) else None
             case JoinIntent():
-                return self._intents if self._members.join_intent(message) else None
+                return self._intents if self._members.handle_join_intent(message) else None
             case UserEvent():
                 return self._events if self._on_event(message) else None
-            case Query():
+            case SerfQuery():
                 return self.queries.broadcasts if self.queries.on_query(message) else None
-            case Response():
+            case SerfResponse():
                 self.queries.on_response(message)
                 return None
 
@@ -258,15 +260,15 @@ class Serf:
         self._context.emit(EventReceived(event.name, event.payload))
         return True
 
-    def _broadcast(self, queue: Broadcasts, message: bytes) -> None:
+    def _broadcast(self, queue: BroadcastQueue, message: bytes) -> None:
         queue.add(message)
-        self._swim.outlet.wake()
+        self._swim.sender.wake()
 
     # ---- swim.Delegate, which documents these methods
 
     def take_broadcasts(self, limit: int, overhead: int) -> list[bytes]:
         broadcasts: list[bytes] = []
-        transmits = retransmits(self.profile.retransmit_mult, len(self._members))
+        transmits = retransmit_count(self.profile.retransmit_mult, len(self._members))
         for queue in (self._intents, self.queries.broadcasts, self._events):
             taken = queue.take(limit, overhead + len(_USER_PREFIX), transmits)
             limit -= sum(len(body) + overhead + len(_USER_PREFIX) for body in taken)
@@ -276,19 +278,19 @@ class Serf:
     def has_broadcasts(self) -> bool:
         return bool(self._intents or self._events or self.queries.broadcasts)
 
-    def joined(self, node: Node) -> None:
-        self._members.joined(node)
+    def on_join(self, node: SwimNode) -> None:
+        self._members.on_join(node)
 
-    def left(self, node: Node) -> None:
-        self._members.left(node)
+    def on_leave(self, node: SwimNode) -> None:
+        self._members.on_leave(node)
 
-    def updated(self, node: Node) -> None:
-        self._members.updated(node)
+    def on_update(self, node: SwimNode) -> None:
+        self._members.on_update(node)
 
-    def conflict(self, node: Node, address: Address) -> None:
+    def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         self._conflicts.on_conflict(node, address)
 
-    def answered(self, node: Node, round_trip: int, payload: bytes) -> None:
+    def on_ping_answer(self, node: SwimNode, round_trip: int, payload: bytes) -> None:
         self._coordinate.observe(node.name, round_trip, payload)
 
     def ack_payload(self) -> bytes:
@@ -299,7 +301,7 @@ class Serf:
             SerfState(
                 self._clock.time,
                 {entry.member.name: entry.ltime for entry in self._members},
-                tuple(entry.member.name for entry in self._members.of(MemberStatus.LEFT)),
+                tuple(entry.member.name for entry in self._members.with_status(MemberStatus.LEFT)),
                 self._event_clock.time,
                 tuple(PastEvents(ltime, events) for ltime, events in self._recent),
                 self._query_clock.time,
@@ -316,15 +318,15 @@ class Serf:
         ):
             clock.witness(time - 1)  # A clock's value is the time of its next event, which has not happened yet.
         for name in remote.left_members:  # the time isn't sent, but it was after the member joined
-            self._members.leave_intent(LeaveIntent(remote.status_ltimes.get(name, 0) + 1, name))
+            self._members.handle_leave_intent(LeaveIntent(remote.status_ltimes.get(name, 0) + 1, name))
         for name, ltime in remote.status_ltimes.items():
-            self._members.join_intent(JoinIntent(ltime, name))
+            self._members.handle_join_intent(JoinIntent(ltime, name))
         for events in remote.events:
             for event in events.events:
                 self._on_event(UserEvent(events.ltime, event.name, event.payload))
 
     # ---- state of this node
 
-    def clocks(self) -> Clocks:
+    def clocks(self) -> LamportTimes:
         """Return the clocks. Pass them to the constructor after a restart."""
-        return Clocks(self._clock.time, self._event_clock.time, self._query_clock.time)
+        return LamportTimes(self._clock.time, self._event_clock.time, self._query_clock.time)

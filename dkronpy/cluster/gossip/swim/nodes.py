@@ -7,17 +7,17 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from dkronpy.cluster.gossip.codec.messages import Address, Alive, NodeState, PushPullNode
+from dkronpy.cluster.gossip.codec.messages import Alive, GossipAddress, NodeState, PushPullNode
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.context import Timer
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- The nodes that this node knows, including itself, and the order in which it probes them.
 
-MAX_META: Final = 512
+MAX_META_BYTES: Final = 512
 """The size limit of a node's metadata, in which serf stores the node's tags."""
-VERSIONS: Final = 6
-_NO_VERSIONS: Final = bytes(VERSIONS)
+VERSION_FIELD_BYTES: Final = 6
+_NO_VERSIONS: Final = bytes(VERSION_FIELD_BYTES)
 
 
 @dataclass(eq=False, slots=True)
@@ -25,44 +25,44 @@ class Suspicion:
     """The suspicion that a node has failed, and the nodes that suspect it."""
 
     since: TimeNs
-    expected: int
+    expected_confirmations: int
     """The number of confirmations that shortens the timeout to `min_timeout`."""
-    least: DurationNs
-    most: DurationNs
-    by: set[str]
+    min_timeout: DurationNs
+    max_timeout: DurationNs
+    accusers: set[str]
     timer: Timer
 
     @property
     def confirmations(self) -> int:
-        return len(self.by) - 1
+        return len(self.accusers) - 1
 
 
 @dataclass(eq=False, slots=True)
-class Move:
+class AddressChange:
     """A node was reported at a new address. It is pinged at its old address, to see whether it is still there."""
 
     alive: Alive
     """The newest Alive message for the new address."""
-    to: Address
+    to: GossipAddress
 
 
 @dataclass(eq=False, slots=True)
-class Node:
+class SwimNode:
     """The local view of one node. `versions` has the form of `Alive.vsn`. A node increments its `incarnation` to
     override older reports about itself."""
 
     name: str
-    address: Address
+    address: GossipAddress
     meta: bytes
     versions: bytes = _NO_VERSIONS
     incarnation: int = 0
     state: NodeState = NodeState.DEAD
-    changed: TimeNs = 0
+    state_changed_at: TimeNs = 0
     suspicion: Suspicion | None = field(default=None, repr=False)
-    move: Move | None = field(default=None, repr=False)
+    address_change: AddressChange | None = field(default=None, repr=False)
 
     @property
-    def gone(self) -> bool:
+    def is_gone(self) -> bool:
         return self.state in (NodeState.DEAD, NodeState.LEFT)
 
     @property
@@ -70,38 +70,38 @@ class Node:
         return self.versions[1]
 
 
-class Nodes:
+class NodeTable:
     """All nodes, by name and in random order."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
-        self._by_name: dict[str, Node] = {}
-        self._order: list[Node] = []
+        self._by_name: dict[str, SwimNode] = {}
+        self._order: list[SwimNode] = []
         self._probed = 0
         """How many nodes in `_order` were probed in this round."""
 
     def __len__(self) -> int:
         return len(self._order)
 
-    def __iter__(self) -> Iterator[Node]:
+    def __iter__(self) -> Iterator[SwimNode]:
         return iter(self._order)
 
-    def get(self, name: str) -> Node | None:
+    def get(self, name: str) -> SwimNode | None:
         return self._by_name.get(name)
 
-    def __getitem__(self, name: str) -> Node:
+    def __getitem__(self, name: str) -> SwimNode:
         return self._by_name[name]
 
-    def add(self, node: Node) -> None:
+    def add(self, node: SwimNode) -> None:
         """Add a node at a random position, so that not all nodes probe a new one last."""
         self._by_name[node.name] = node
         index = self._rng.randrange(len(self._order) + 1)
         self._order.append(node)
         self._order[index], self._order[-1] = self._order[-1], self._order[index]
 
-    def some(self, count: int, accept: Callable[[Node], bool]) -> list[Node]:
+    def sample(self, count: int, accept: Callable[[SwimNode], bool]) -> list[SwimNode]:
         """Return up to `count` random nodes that `accept` allows. May miss a few if most are rejected."""
-        picked: dict[Node, None] = {}
+        picked: dict[SwimNode, None] = {}
         for _ in range(3 * len(self._order)):
             if len(picked) == count:
                 break
@@ -110,7 +110,7 @@ class Nodes:
                 picked[node] = None
         return list(picked)
 
-    def next(self, accept: Callable[[Node], bool], keep: Callable[[Node], bool]) -> Node | None:
+    def next_to_probe(self, accept: Callable[[SwimNode], bool], keep: Callable[[SwimNode], bool]) -> SwimNode | None:
         """Return the next node to probe. Each round visits every node, in a new order. Between rounds, forget nodes for
         which `keep` is false."""
         for _ in range(len(self._order) + 1):
@@ -129,14 +129,14 @@ class Nodes:
 # ---- Protocol versions. Every node announces its minimum, maximum and current version, both of memberlist's and of
 # serf's protocol. All nodes of a cluster must support the current version of every other node.
 
-MEMBERLIST: Final = (1, 5, 2)
+MEMBERLIST_PROTOCOL_VERSIONS: Final = (1, 5, 2)
 """Minimum, maximum and current version. The current one is 2, as in every memberlist, so older ones can take part."""
 
 _VERSION_OFFSETS: Final = {"memberlist": 0, "serf": 3}
 """The position of each protocol's three numbers."""
 
 
-def check_versions(remote: Iterable[PushPullNode], local: Iterable[Node]) -> None:
+def check_versions(remote: Iterable[PushPullNode], local: Iterable[SwimNode]) -> None:
     """Raise CodecError with the name of a node whose version another node doesn't support. Ignores dead nodes and nodes
     with unknown versions."""
     current = {node.name: node.vsn for node in remote if node.state == NodeState.ALIVE and node.vsn}

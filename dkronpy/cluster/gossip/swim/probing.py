@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     IndirectPing,
     Nack,
     NodeState,
-    Ping,
     Suspect,
     ip_bytes,
     ip_text,
 )
-from dkronpy.cluster.gossip.context import Context, StreamPing, Timer
-from dkronpy.cluster.gossip.profile import Profile
-from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
-from dkronpy.cluster.gossip.swim.outlet import Outlet
+from dkronpy.cluster.gossip.context import GossipContext, StreamPing, Timer
+from dkronpy.cluster.gossip.profile import GossipProfile
+from dkronpy.cluster.gossip.swim.nodes import NodeTable, SwimNode
+from dkronpy.cluster.gossip.swim.sender import PacketSender
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
@@ -57,8 +57,8 @@ _SEQUENCE_MODULUS: Final = 1 << 32
 
 @dataclass(eq=False, slots=True)
 class _Probe:
-    node: Node
-    ping: Ping
+    node: SwimNode
+    ping: GossipPing
     sent: TimeNs
     interval: DurationNs
     """The time for any answer to arrive."""
@@ -73,7 +73,7 @@ class _Relayed:
     """A ping on behalf of another node, which gets the result."""
 
     request: IndirectPing
-    to: Address
+    to: GossipAddress
     timer: Timer
 
 
@@ -83,15 +83,15 @@ class Prober:
 
     def __init__(
         self,
-        context: Context,
-        profile: Profile,
-        nodes: Nodes,
-        outlet: Outlet,
+        context: GossipContext,
+        profile: GossipProfile,
+        nodes: NodeTable,
+        outlet: PacketSender,
         awareness: Awareness,
-        me: Node,
+        me: SwimNode,
         *,
-        suspect: Callable[[Node], None],
-        answered: Callable[[Node, DurationNs, bytes], None],
+        suspect: Callable[[SwimNode], None],
+        on_answer: Callable[[SwimNode, DurationNs, bytes], None],
         payload: Callable[[], bytes],
     ) -> None:
         self._context = context
@@ -101,7 +101,7 @@ class Prober:
         self._awareness = awareness
         self._me = me
         self._suspect = suspect
-        self._on_answer = answered
+        self._on_answer = on_answer
         self._payload = payload
         self._probe: _Probe | None = None
         self._relayed: dict[int, _Relayed] = {}
@@ -111,29 +111,31 @@ class Prober:
 
     def start(self) -> None:
         """Start to probe, after a random delay."""
-        self._context.after(self._context.rng.randrange(self._profile.probe_interval), self._probe_next)
+        self._context.call_later(self._context.rng.randrange(self._profile.probe_interval), self._probe_next)
 
     # ---- this node's probes
 
     def _probe_next(self) -> None:
-        node = self._nodes.next(
-            lambda node: node is not self._me and not node.gone,
-            lambda node: not node.gone or self._context.now - node.changed <= self._profile.gossip_to_the_dead,
+        node = self._nodes.next_to_probe(
+            lambda node: node is not self._me and not node.is_gone,
+            lambda node: (
+                not node.is_gone or self._context.now - node.state_changed_at <= self._profile.gossip_to_the_dead
+            ),
         )
         if node is None:
-            self._context.after(self._profile.probe_interval, self._probe_next)
+            self._context.call_later(self._profile.probe_interval, self._probe_next)
             return
         ping = self._make_ping(node.name)
-        timer = self._context.after(self._profile.probe_timeout, self._probe_indirectly)
+        timer = self._context.call_later(self._profile.probe_timeout, self._probe_indirectly)
         interval = self._awareness.scaled(self._profile.probe_interval)
         self._probe = _Probe(node, ping, self._context.now, interval, timer)
         if node.state is NodeState.ALIVE:
             self._outlet.send(node.address, ping, node)
         else:  # tell it about the suspicion, so that it can refute at once
             suspicion = Suspect(node.incarnation, node.name, self._me.name)
-            self._outlet.send_alone(node.address, [ping, suspicion], node)
+            self._outlet.send_without_broadcasts(node.address, [ping, suspicion], node)
 
-    def check(self, node: Node, on_result: Callable[..., None]) -> None:
+    def check_reachable(self, node: SwimNode, on_result: Callable[..., None]) -> None:
         """Ping a node over UDP and TCP outside the regular rounds. Calls `on_result` once, with the result."""
         ping = self._make_ping(node.name)
         interval = self._profile.probe_interval
@@ -143,14 +145,14 @@ class Prober:
             timer.cancel()
             on_result(is_reachable=is_reachable)
 
-        timer = self._context.after(interval, lambda: done(is_reachable=False))
+        timer = self._context.call_later(interval, lambda: done(is_reachable=False))
         self._checks[ping.seq_no] = lambda: done(is_reachable=True)
         self._outlet.send(node.address, ping, node)
         self._context.emit(StreamPing(node.address, ping, self._context.now + interval))
 
-    def _make_ping(self, target: str) -> Ping:
+    def _make_ping(self, target: str) -> GossipPing:
         me = self._me
-        return Ping(self._sequence_number(), target, ip_bytes(me.address.host), me.address.port, me.name)
+        return GossipPing(self._sequence_number(), target, ip_bytes(me.address.host), me.address.port, me.name)
 
     def _sequence_number(self) -> int:
         self._sequence = (self._sequence + 1) % _SEQUENCE_MODULUS
@@ -160,7 +162,7 @@ class Prober:
         probe = self._probe
         assert probe is not None
         node = probe.node
-        peers = self._nodes.some(
+        peers = self._nodes.sample(
             self._profile.indirect_checks,
             lambda peer: peer is not self._me and peer is not node and peer.state is NodeState.ALIVE,
         )
@@ -183,7 +185,7 @@ class Prober:
         deadline = probe.sent + probe.interval + late + min(late, probe.interval)
         if node.protocol_max >= _MIN_PROTOCOL_FOR_TCP_PING:
             self._context.emit(StreamPing(node.address, probe.ping, deadline))
-        probe.timer = self._context.after(deadline - self._context.now, self._on_probe_timeout)
+        probe.timer = self._context.call_later(deadline - self._context.now, self._on_probe_timeout)
 
     def _on_probe_timeout(self) -> None:
         probe = self._probe
@@ -202,11 +204,13 @@ class Prober:
     def _finish(self, probe: _Probe) -> None:
         probe.timer.cancel()
         self._probe = None
-        self._context.after(max(0, probe.sent + self._profile.probe_interval - self._context.now), self._probe_next)
+        self._context.call_later(
+            max(0, probe.sent + self._profile.probe_interval - self._context.now), self._probe_next
+        )
 
     # ---- answers to this node's pings
 
-    def on_ack(self, ack: Ack) -> None:
+    def on_ack(self, ack: GossipAck) -> None:
         """Handle an answer to a ping, which may have been on behalf of another node."""
         probe = self._probe
         if probe is not None and ack.seq_no == probe.ping.seq_no:
@@ -222,7 +226,7 @@ class Prober:
         relayed = self._relayed.pop(ack.seq_no, None)
         if relayed is not None:
             relayed.timer.cancel()
-            self._outlet.send(relayed.to, Ack(relayed.request.seq_no))
+            self._outlet.send(relayed.to, GossipAck(relayed.request.seq_no))
 
     def on_nack(self, nack: Nack) -> None:
         """Note that a helping node is reachable, but got no answer from the probed node either."""
@@ -238,26 +242,26 @@ class Prober:
 
     # ---- pings of other nodes
 
-    def on_ping(self, ping: Ping, sender: Address) -> None:
+    def on_ping(self, ping: GossipPing, sender: GossipAddress) -> None:
         """Answer if the ping is for this node."""
         if ping.node not in ("", self._me.name):
             log.debug("a ping from %s is for %s", sender, ping.node)
             return
         self._outlet.send(
-            _reply_address(ping, sender), Ack(ping.seq_no, self._payload()), self._nodes.get(ping.source_node)
+            _reply_address(ping, sender), GossipAck(ping.seq_no, self._payload()), self._nodes.get(ping.source_node)
         )
 
-    def on_indirect_ping(self, request: IndirectPing, sender: Address) -> None:
+    def on_indirect_ping(self, request: IndirectPing, sender: GossipAddress) -> None:
         """Ping another node on behalf of the sender."""
         if len(self._relayed) >= _MAX_RELAYED_PINGS:
             log.warning("ignored an indirect ping from %s: there are too many", sender)
             return
         target, asker = (
-            Address(ip_text(request.target), request.port or self._me.address.port),
+            GossipAddress(ip_text(request.target), request.port or self._me.address.port),
             _reply_address(request, sender),
         )
         ping = self._make_ping(request.node)
-        timer = self._context.after(self._profile.probe_timeout, lambda: self._on_relay_timeout(ping.seq_no))
+        timer = self._context.call_later(self._profile.probe_timeout, lambda: self._on_relay_timeout(ping.seq_no))
         self._relayed[ping.seq_no] = _Relayed(request, asker, timer)
         self._outlet.send(target, ping, self._nodes.get(request.node))
 
@@ -267,8 +271,8 @@ class Prober:
             self._outlet.send(relayed.to, Nack(relayed.request.seq_no))
 
 
-def _reply_address(ping: Ping | IndirectPing, sender: Address) -> Address:
+def _reply_address(ping: GossipPing | IndirectPing, sender: GossipAddress) -> GossipAddress:
     """Return the address for the answer: the one in the message, or else the sender's."""
     if ping.source_addr and ping.source_port:
-        return Address(ip_text(ping.source_addr), ping.source_port)
+        return GossipAddress(ip_text(ping.source_addr), ping.source_port)
     return sender

@@ -14,33 +14,41 @@ import msgspec
 
 from dkronpy.cluster.gossip.codec.framing import MAX_NODES, PushPull
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
     Alive,
     Dead,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     IndirectPing,
     Message,
     Nack,
     NodeState,
-    Ping,
     PushPullNode,
     Suspect,
-    User,
+    UserMessage,
     ip_bytes,
     ip_text,
 )
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.context import Context, StartPushPull
-from dkronpy.cluster.gossip.profile import Profile
-from dkronpy.cluster.gossip.swim.nodes import MAX_META, VERSIONS, Move, Node, Nodes, Suspicion, check_versions
-from dkronpy.cluster.gossip.swim.outlet import (
-    BroadcastSource,
-    Outlet,
-    push_pull_interval,
-    suspicion_left,
-    suspicion_timeout,
+from dkronpy.cluster.gossip.context import GossipContext, StartPushPull
+from dkronpy.cluster.gossip.profile import GossipProfile
+from dkronpy.cluster.gossip.swim.nodes import (
+    MAX_META_BYTES,
+    VERSION_FIELD_BYTES,
+    AddressChange,
+    NodeTable,
+    Suspicion,
+    SwimNode,
+    check_versions,
 )
 from dkronpy.cluster.gossip.swim.probing import Awareness, Prober
+from dkronpy.cluster.gossip.swim.sender import (
+    BroadcastSource,
+    PacketSender,
+    push_pull_interval,
+    remaining_suspicion_time,
+    suspicion_timeout,
+)
 from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
@@ -52,19 +60,19 @@ _STATES: Final = frozenset(NodeState)
 class Delegate(BroadcastSource, Protocol):
     """The layer on top of SWIM. It learns about nodes, and adds its own data to messages."""
 
-    def joined(self, node: Node) -> None:
+    def on_join(self, node: SwimNode) -> None:
         """Handle a node that has joined or rejoined."""
 
-    def left(self, node: Node) -> None:
+    def on_leave(self, node: SwimNode) -> None:
         """Handle a node that has died or left."""
 
-    def updated(self, node: Node) -> None:
+    def on_update(self, node: SwimNode) -> None:
         """Handle a change of a node's metadata or address."""
 
-    def conflict(self, node: Node, address: Address) -> None:
+    def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         """Handle a second node, at `address`, that uses the same name."""
 
-    def answered(self, node: Node, round_trip: DurationNs, payload: bytes) -> None:
+    def on_ping_answer(self, node: SwimNode, round_trip: DurationNs, payload: bytes) -> None:
         """Handle a node's answer to a ping, which carries that node's `ack_payload`."""
 
     def ack_payload(self) -> bytes:
@@ -87,12 +95,12 @@ class Swim:
 
     def __init__(
         self,
-        context: Context,
-        profile: Profile,
+        context: GossipContext,
+        profile: GossipProfile,
         delegate: Delegate,
         *,
         name: str,
-        address: Address,
+        address: GossipAddress,
         versions: bytes,
         meta: bytes,
         encrypted: Callable[[], bool],
@@ -100,47 +108,47 @@ class Swim:
         self._context = context
         self._profile = profile
         self._delegate = delegate
-        self.nodes = Nodes(context.rng)
-        self.me = Node(name, address, meta, versions)
+        self.nodes = NodeTable(context.rng)
+        self.me = SwimNode(name, address, meta, versions)
         self.awareness = Awareness(profile.awareness_max)
-        self.outlet = Outlet(context, profile, self.nodes, name, delegate, encrypted)
+        self.sender = PacketSender(context, profile, self.nodes, name, delegate, encrypted)
         self._prober = Prober(
             context,
             profile,
             self.nodes,
-            self.outlet,
+            self.sender,
             self.awareness,
             self.me,
             suspect=lambda node: self._handle_suspect(Suspect(node.incarnation, node.name, name)),
-            answered=delegate.answered,
+            on_answer=delegate.on_ping_answer,
             payload=delegate.ack_payload,
         )
         self._leaving = False
-        self._other_own_address: Address | None = None
+        self._other_own_address: GossipAddress | None = None
         """Another address under which this node was reported."""
 
     def start(self) -> None:
         """Announce this node, and start to probe the others."""
         self.nodes.add(self.me)
         self.announce()
-        self._delegate.joined(self.me)
+        self._delegate.on_join(self.me)
         self._prober.start()
-        self._context.after(self._context.rng.randrange(self._profile.push_pull_interval), self._push_pull)
+        self._context.call_later(self._context.rng.randrange(self._profile.push_pull_interval), self._push_pull)
 
     def set_meta(self, meta: bytes) -> None:
         """Change this node's metadata, at most MAX_META_BYTES, and tell the others."""
         self.me.meta = meta
         self.announce()
-        self._delegate.updated(self.me)
+        self._delegate.on_update(self.me)
 
     def leave(self, done: Callable[[], None]) -> None:
         """Tell the others that this node is leaving. Calls `done` once that is sent, or if there are no others."""
         self._leaving = True
         gone = Dead(self.me.incarnation, self.me.name, self.me.name)
-        self.me.state, self.me.changed = NodeState.LEFT, self._context.now
-        self._delegate.left(self.me)
-        if self.others_alive():
-            self.outlet.broadcast(gone, self.me.name, done)
+        self.me.state, self.me.state_changed_at = NodeState.LEFT, self._context.now
+        self._delegate.on_leave(self.me)
+        if self.has_live_peers():
+            self.sender.broadcast(gone, self.me.name, done)
         else:
             done()
 
@@ -149,29 +157,29 @@ class Swim:
         is sent to each node directly, because the process may end before the next round of gossip."""
         self._leaving = True
         dead = Dead(self.me.incarnation, self.me.name, "")
-        self.outlet.broadcast(dead, self.me.name)
+        self.sender.broadcast(dead, self.me.name)
         for node in self.nodes:
-            if not node.gone and node is not self.me:
-                self.outlet.send_alone(node.address, [dead], node)
+            if not node.is_gone and node is not self.me:
+                self.sender.send_without_broadcasts(node.address, [dead], node)
 
-    def others_alive(self) -> bool:
+    def has_live_peers(self) -> bool:
         """Whether any other node is alive."""
-        return any(not node.gone and node is not self.me for node in self.nodes)
+        return any(not node.is_gone and node is not self.me for node in self.nodes)
 
     # ---- messages
 
-    def receive(self, message: Message, sender: Address) -> None:
+    def receive(self, message: Message, sender: GossipAddress) -> None:
         """Handle a message from a datagram. Raises CodecError if it is invalid."""
         match message:  # the most frequent first
             case Alive():
                 self._handle_alive(message, self._validate_alive(message))
-            case User():
+            case UserMessage():
                 self._delegate.receive(message.body)
-            case Ping():
+            case GossipPing():
                 self._prober.on_ping(message, sender)
             case IndirectPing():
                 self._prober.on_indirect_ping(message, sender)
-            case Ack():
+            case GossipAck():
                 self._prober.on_ack(message)
             case Nack():
                 self._prober.on_nack(message)
@@ -205,7 +213,7 @@ class Swim:
     def merge(self, remote: PushPull) -> None:
         """Merge the other side's state. Raises CodecError, and merges nothing, if it is invalid or if some node doesn't
         support the protocol version of another."""
-        received: list[tuple[PushPullNode, Alive, Address]] = []
+        received: list[tuple[PushPullNode, Alive, GossipAddress]] = []
         for node in remote.nodes:
             if node.state not in _STATES:
                 raise CodecError(f"{node.name} is in the unknown state {node.state}")
@@ -224,28 +232,28 @@ class Swim:
             self._delegate.merge_state(remote.user_state)
 
     def _push_pull(self) -> None:
-        for node in self.nodes.some(1, lambda node: node is not self.me and node.state is NodeState.ALIVE):
+        for node in self.nodes.sample(1, lambda node: node is not self.me and node.state is NodeState.ALIVE):
             self._context.emit(StartPushPull(node.address))
         interval = push_pull_interval(self._profile.push_pull_interval, len(self.nodes))
-        self._context.after(interval, self._push_pull)
+        self._context.call_later(interval, self._push_pull)
 
     # ---- nodes
 
-    def _validate_alive(self, alive: Alive) -> Address:
+    def _validate_alive(self, alive: Alive) -> GossipAddress:
         """Check a message, and return the node's address. Raises CodecError."""
         if not alive.node:
             raise CodecError("a node has no name")
-        if len(alive.meta) > MAX_META:
-            raise CodecError(f"{alive.node} has {len(alive.meta)} bytes of tags, more than {MAX_META}")
+        if len(alive.meta) > MAX_META_BYTES:
+            raise CodecError(f"{alive.node} has {len(alive.meta)} bytes of tags, more than {MAX_META_BYTES}")
         if alive.vsn:
-            if len(alive.vsn) < VERSIONS:
+            if len(alive.vsn) < VERSION_FIELD_BYTES:
                 raise CodecError(f"{alive.node} sent incomplete protocol versions")
             least, greatest = alive.vsn[0], alive.vsn[1]
             if not 0 < least <= greatest:
                 raise CodecError(f"{alive.node} supports the impossible versions {least} to {greatest}")
-        return Address(ip_text(alive.addr), alive.port or self.me.address.port)
+        return GossipAddress(ip_text(alive.addr), alive.port or self.me.address.port)
 
-    def _handle_alive(self, alive: Alive, address: Address) -> None:
+    def _handle_alive(self, alive: Alive, address: GossipAddress) -> None:
         if alive.node == self.me.name:
             self._handle_own_alive(alive, address)
             return
@@ -254,58 +262,58 @@ class Swim:
             if len(self.nodes) >= MAX_NODES:
                 log.warning("ignored %s: there are too many nodes", alive.node)
                 return
-            node = Node(alive.node, address, alive.meta)
+            node = SwimNode(alive.node, address, alive.meta)
             self.nodes.add(node)
             self._accept_alive(node, alive, address, fresh=True)
         elif node.address != address and not self._may_move(node):
-            self._check_old_address(node, Move(alive, address))
+            self._check_old_address(node, AddressChange(alive, address))
         elif node.address != address or alive.incarnation > node.incarnation:
             self._accept_alive(node, alive, address)
 
-    def _accept_alive(self, node: Node, alive: Alive, address: Address, *, fresh: bool = False) -> None:
+    def _accept_alive(self, node: SwimNode, alive: Alive, address: GossipAddress, *, fresh: bool = False) -> None:
         if address != node.address:
             log.info("%s moved from %s to %s", node.name, node.address, address)
         self._clear_suspicion(node)
-        self.outlet.broadcast(alive, node.name)
+        self.sender.broadcast(alive, node.name)
         previous_state, before = node.state, (node.meta, node.address)
         if alive.vsn:
-            node.versions = alive.vsn[:VERSIONS]
+            node.versions = alive.vsn[:VERSION_FIELD_BYTES]
         node.incarnation, node.meta, node.address = alive.incarnation, alive.meta, address
         if previous_state is not NodeState.ALIVE:
-            node.state, node.changed = NodeState.ALIVE, self._context.now
+            node.state, node.state_changed_at = NodeState.ALIVE, self._context.now
         if fresh or previous_state in (NodeState.DEAD, NodeState.LEFT):
-            self._delegate.joined(node)
+            self._delegate.on_join(node)
         elif before != (node.meta, node.address):
-            self._delegate.updated(node)
+            self._delegate.on_update(node)
 
-    def _may_move(self, node: Node) -> bool:
+    def _may_move(self, node: SwimNode) -> bool:
         """Whether another address may take the node's name."""
         if node.state is NodeState.LEFT:
             return True
-        return node.state is NodeState.DEAD and self._context.now - node.changed > self._profile.reclaim_after
+        return node.state is NodeState.DEAD and self._context.now - node.state_changed_at > self._profile.reclaim_after
 
-    def _check_old_address(self, node: Node, move: Move) -> None:
+    def _check_old_address(self, node: SwimNode, move: AddressChange) -> None:
         """Find out whether a node has moved. After a restart at a new address, others still consider it alive at the
         old one for a while. If it doesn't answer there, it has moved. If it does, two nodes have the same name."""
-        if node.move is not None:
-            if move.alive.incarnation > node.move.alive.incarnation:
-                node.move = move
+        if node.address_change is not None:
+            if move.alive.incarnation > node.address_change.alive.incarnation:
+                node.address_change = move
             return
-        node.move = move
+        node.address_change = move
 
         def on_result(*, is_reachable: bool) -> None:
-            move, node.move = node.move, None
+            move, node.address_change = node.address_change, None
             if move is None or self.nodes.get(node.name) is not node or node.address == move.to:
                 return
             if not is_reachable:  # must be newer than all messages about the old address
                 newer = max(move.alive.incarnation, min(node.incarnation + 1, _MAX_INCARNATION))
                 self._accept_alive(node, msgspec.structs.replace(move.alive, incarnation=newer), move.to)
             elif move.alive.incarnation > node.incarnation:
-                self._delegate.conflict(node, move.to)
+                self._delegate.on_conflict(node, move.to)
 
-        self._prober.check(node, on_result)
+        self._prober.check_reachable(node, on_result)
 
-    def _handle_own_alive(self, alive: Alive, address: Address) -> None:
+    def _handle_own_alive(self, alive: Alive, address: GossipAddress) -> None:
         me = self.me
         if self._leaving:
             return
@@ -316,7 +324,7 @@ class Swim:
             if address != self._other_own_address:
                 self._other_own_address, me.incarnation = address, alive.incarnation
                 self.announce()
-            self._delegate.conflict(me, address)
+            self._delegate.on_conflict(me, address)
             return
         same = alive.meta == me.meta and alive.vsn == me.versions
         if alive.incarnation > me.incarnation or not same:  # a message from before the restart
@@ -333,12 +341,12 @@ class Swim:
         elif node is self.me:
             self._refute(suspect.incarnation)
         else:
-            self.outlet.broadcast(suspect, node.name)
+            self.sender.broadcast(suspect, node.name)
             node.incarnation = suspect.incarnation
-            node.state, node.changed = NodeState.SUSPECT, self._context.now
+            node.state, node.state_changed_at = NodeState.SUSPECT, self._context.now
             self._start_suspicion(node, suspect.from_)
 
-    def _start_suspicion(self, node: Node, accuser: str) -> None:
+    def _start_suspicion(self, node: SwimNode, accuser: str) -> None:
         """Start the time in which the node may refute. It is the minimum if there are too few nodes to confirm."""
         count = len(self.nodes)
         expected = self._profile.suspicion_mult - 2
@@ -346,29 +354,29 @@ class Swim:
             expected = 0
         min_timeout = suspicion_timeout(self._profile.suspicion_mult, count, self._profile.probe_interval)
         max_timeout = self._profile.suspicion_max_mult * min_timeout
-        timer = self._context.after(max_timeout if expected else min_timeout, lambda: self._declare_dead(node))
+        timer = self._context.call_later(max_timeout if expected else min_timeout, lambda: self._declare_dead(node))
         node.suspicion = Suspicion(self._context.now, expected, min_timeout, max_timeout, {accuser}, timer)
         log.info("%s suspects %s", accuser, node.name)
 
-    def _confirm(self, node: Node, suspicion: Suspicion, suspect: Suspect) -> None:
-        if suspicion.confirmations >= suspicion.expected or suspect.from_ in suspicion.by:
+    def _confirm(self, node: SwimNode, suspicion: Suspicion, suspect: Suspect) -> None:
+        if suspicion.confirmations >= suspicion.expected_confirmations or suspect.from_ in suspicion.accusers:
             return
-        suspicion.by.add(suspect.from_)
-        self.outlet.broadcast(suspect, node.name)
-        remaining = suspicion_left(
+        suspicion.accusers.add(suspect.from_)
+        self.sender.broadcast(suspect, node.name)
+        remaining = remaining_suspicion_time(
             suspicion.confirmations,
-            suspicion.expected,
+            suspicion.expected_confirmations,
             self._context.now - suspicion.since,
-            suspicion.least,
-            suspicion.most,
+            suspicion.min_timeout,
+            suspicion.max_timeout,
         )
         suspicion.timer.cancel()
-        suspicion.timer = self._context.after(max(remaining, 0), lambda: self._declare_dead(node))
+        suspicion.timer = self._context.call_later(max(remaining, 0), lambda: self._declare_dead(node))
 
-    def _declare_dead(self, node: Node) -> None:
+    def _declare_dead(self, node: SwimNode) -> None:
         self._handle_dead(Dead(node.incarnation, node.name, self.me.name))
 
-    def _clear_suspicion(self, node: Node) -> None:
+    def _clear_suspicion(self, node: SwimNode) -> None:
         if node.suspicion is not None:
             node.suspicion.timer.cancel()
             node.suspicion = None
@@ -382,13 +390,13 @@ class Swim:
                 self._refute(dead.incarnation)
             return
         self._clear_suspicion(node)
-        if node.gone:
+        if node.is_gone:
             return
-        self.outlet.broadcast(dead, node.name)
+        self.sender.broadcast(dead, node.name)
         node.incarnation = dead.incarnation
         node.state = NodeState.LEFT if dead.from_ == dead.node else NodeState.DEAD
-        node.changed = self._context.now
-        self._delegate.left(node)
+        node.state_changed_at = self._context.now
+        self._delegate.on_leave(node)
 
     def _refute(self, accused: int) -> None:
         """Announce that this node is alive, with a newer incarnation. Its health score gets worse, because others
@@ -404,6 +412,6 @@ class Swim:
         me = self.me
         me.state = NodeState.ALIVE
         me.incarnation = min(me.incarnation + 1, _MAX_INCARNATION)
-        self.outlet.broadcast(
+        self.sender.broadcast(
             Alive(me.incarnation, me.name, ip_bytes(me.address.host), me.address.port, me.meta, me.versions), me.name
         )

@@ -22,10 +22,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from dkronpy.runner.spool import replace_file
 
-OWN: Final = "member.pem"
+MEMBER_FILE_NAME: Final = "member.pem"
 """The file with the member's key and chain. etcd reads it for each connection."""
-TRUSTED: Final = "authorities.pem"
-VALID: Final = timedelta(days=365)
+AUTHORITIES_FILE_NAME: Final = "authorities.pem"
+CERTIFICATE_LIFETIME: Final = timedelta(days=365)
 """A certificate is renewed after half of its lifetime."""
 
 _VALID_FROM: Final = datetime(2020, 1, 1, tzinfo=UTC)
@@ -52,16 +52,16 @@ class MemberCertificates:
         member_key, intermediate_key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
         usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
         alternative_names = x509.SubjectAlternativeName([_alternative_name(host) for host in all_hosts])
-        chain = [_issue_certificate(member_key, intermediate_key, now + VALID, usage, alternative_names)]
+        chain = [_issue_certificate(member_key, intermediate_key, now + CERTIFICATE_LIFETIME, usage, alternative_names)]
         chain += [
             _issue_certificate(intermediate_key, _derive_authority_key(key), _AUTHORITY_VALID_UNTIL, _ca_constraint())
             for key in all_keys
         ]
         private = member_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
-        replace_file(self._directory / OWN, "".join([*chain, private]))
-        self._keys, self._hosts, self._renew_at = all_keys, all_hosts, now + VALID / 2
+        replace_file(self._directory / MEMBER_FILE_NAME, "".join([*chain, private]))
+        self._keys, self._hosts, self._renew_at = all_keys, all_hosts, now + CERTIFICATE_LIFETIME / 2
 
-    def trust(self, keys: Sequence[bytes]) -> None:
+    def write_authorities(self, keys: Sequence[bytes]) -> None:
         """Write the authorities of these keys. Raises OSError."""
         authorities = [_derive_authority_key(key) for key in keys or [b""]]
         text = "".join(
@@ -70,16 +70,16 @@ class MemberCertificates:
                 for authority in authorities
             ]
         )
-        replace_file(self._directory / TRUSTED, text)
+        replace_file(self._directory / AUTHORITIES_FILE_NAME, text)
         self._trusted = frozenset(keys)
 
-    def may_trust_others(self, keys: Sequence[bytes], started_with: str) -> bool:
+    def may_trust_other_keys(self, keys: Sequence[bytes], started_with: str) -> bool:
         """Return whether a running etcd may trust a key that is not in `keys`. `started_with` is the fingerprint of the
         keys at its start, which is all that is known about an etcd that an earlier agent started."""
-        return started_with != fingerprint(keys) and not (self._trusted and self._trusted.issubset(keys))
+        return started_with != fingerprint_keys(keys) and not (self._trusted and self._trusted.issubset(keys))
 
 
-def fingerprint(keys: Sequence[bytes]) -> str:
+def fingerprint_keys(keys: Sequence[bytes]) -> str:
     """Return a text that changes with the set of keys, and does not reveal them."""
     return hashlib.sha256(b"dkronpy etcd trusts" + b"".join(sorted(keys))).hexdigest()[:16]
 

@@ -9,17 +9,17 @@ from typing import Final, TypeVar
 
 from aetcd import rpc
 
-from dkronpy.cluster.replication.files import Seat
+from dkronpy.cluster.replication.data_directory import EtcdMember
 from dkronpy.cluster.replication.rules import EtcdState
-from dkronpy.storage.store.contract import Store, StoreAccess, Unavailable
-from dkronpy.storage.store.etcd.machines import calling, message
+from dkronpy.storage.store.contract import Store, StoreAccess, StoreUnavailableError
+from dkronpy.storage.store.etcd.endpoints import describe_error, raise_if_closed
 from dkronpy.storage.store.etcd.store import EtcdStore
 
 T = TypeVar("T")
 
-QUICK: Final = 2.0
-AGREED: Final = 5.0
-LONG: Final = 300.0
+LOCAL_TIMEOUT_SECONDS: Final = 2.0
+QUORUM_TIMEOUT_SECONDS: Final = 5.0
+FULL_SCAN_TIMEOUT_SECONDS: Final = 300.0
 
 _GRPC_OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
@@ -30,7 +30,7 @@ _UNBOUNDED_KEY: Final = b"\0"
 _RECORDS_PER_PAGE: Final = 1000
 
 
-class EtcdClient:
+class EtcdAdminClient:
     """Talks to the member at `address`. All calls raise StoreUnavailableError."""
 
     def __init__(self, address: str) -> None:
@@ -51,16 +51,18 @@ class EtcdClient:
         if self._channel is None:
             self._channel = rpc.insecure_channel(self._address, options=_GRPC_OPTIONS)
         try:
-            with calling():
+            with raise_if_closed():
                 return await call(self._channel)
         except rpc.AioRpcError as error:
-            if "failed to connect" in message(error):
+            if "failed to connect" in describe_error(error):
                 await self.close()  # gRPC would wait longer and longer before it tries again
-            raise Unavailable(f"etcd: {message(error).removeprefix('etcdserver: ')}") from error
+            raise StoreUnavailableError(f"etcd: {describe_error(error).removeprefix('etcdserver: ')}") from error
 
-    async def state(self) -> EtcdState:
+    async def fetch_state(self) -> EtcdState:
         request = rpc.StatusRequest()
-        status = await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Status(request, timeout=QUICK, metadata=()))
+        status = await self._call(
+            lambda grpc: rpc.MaintenanceStub(grpc).Status(request, timeout=LOCAL_TIMEOUT_SECONDS, metadata=())
+        )
         return EtcdState(
             status.version,
             status.header.revision,
@@ -73,42 +75,44 @@ class EtcdClient:
 
     # ---- members
 
-    async def seats(self, *, agreed: bool = False) -> tuple[Seat, ...]:
+    async def list_members(self, *, linearizable: bool = False) -> tuple[EtcdMember, ...]:
         """Return the members that this etcd knows. With `linearizable`, it first catches up with the quorum."""
-        if agreed:
-            await self.agreed_revision()
+        if linearizable:
+            await self.linearizable_revision()
         response = await self._call(
-            lambda grpc: rpc.ClusterStub(grpc).MemberList(rpc.MemberListRequest(), timeout=QUICK)
+            lambda grpc: rpc.ClusterStub(grpc).MemberList(rpc.MemberListRequest(), timeout=LOCAL_TIMEOUT_SECONDS)
         )
         return _convert_members(response.members)
 
-    async def add_learner(self, url: str) -> tuple[Seat, ...]:
+    async def add_learner(self, url: str) -> tuple[EtcdMember, ...]:
         """Add a member without a vote, and return the new list of members."""
         request = rpc.MemberAddRequest(peerURLs=[url], isLearner=True)
         return _convert_members(
-            (await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberAdd(request, timeout=AGREED))).members
+            (
+                await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberAdd(request, timeout=QUORUM_TIMEOUT_SECONDS))
+            ).members
         )
 
-    async def promote(self, member: Seat) -> None:
+    async def promote(self, member: EtcdMember) -> None:
         """Make a learner a voter. etcd rejects the request until the learner has caught up."""
         request = rpc.MemberPromoteRequest(ID=member.id)
-        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberPromote(request, timeout=AGREED))
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberPromote(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
-    async def remove(self, member: Seat) -> None:
+    async def remove(self, member: EtcdMember) -> None:
         request = rpc.MemberRemoveRequest(ID=member.id)
-        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberRemove(request, timeout=AGREED))
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberRemove(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
-    async def move(self, member: Seat, url: str) -> None:
+    async def update_peer_url(self, member: EtcdMember, url: str) -> None:
         request = rpc.MemberUpdateRequest(ID=member.id, peerURLs=[url])
-        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberUpdate(request, timeout=AGREED))
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberUpdate(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
-    async def hand_lead_to(self, member: Seat) -> None:
+    async def transfer_leadership(self, member: EtcdMember) -> None:
         request = rpc.MoveLeaderRequest(targetID=member.id)
-        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).MoveLeader(request, timeout=AGREED))
+        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).MoveLeader(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
     # ---- data
 
-    async def agreed_revision(self) -> int:
+    async def linearizable_revision(self) -> int:
         """Wait until this member has applied everything that the quorum has committed, and return its revision."""
         return (await self._range(rpc.RangeRequest(key=_UNBOUNDED_KEY, keys_only=True))).header.revision
 
@@ -119,7 +123,7 @@ class EtcdClient:
         for key in keys:
             try:
                 found = await self._range(rpc.RangeRequest(key=key.encode(), revision=revision))
-            except Unavailable as error:
+            except StoreUnavailableError as error:
                 if "mvcc: required revision" in str(error):  # it is in the future, or has been compacted
                     return ""
                 raise
@@ -130,20 +134,26 @@ class EtcdClient:
         """Forget the changes up to this revision on all members, unless they have already."""
         request = rpc.CompactionRequest(revision=revision, physical=True)
         try:
-            await self._call(lambda grpc: rpc.KVStub(grpc).Compact(request, timeout=LONG))
-        except Unavailable as error:
+            await self._call(lambda grpc: rpc.KVStub(grpc).Compact(request, timeout=FULL_SCAN_TIMEOUT_SECONDS))
+        except StoreUnavailableError as error:
             if "has been compacted" not in str(error):
                 raise
 
     async def defragment(self) -> None:
         """Return this member's free space to the file system. The member answers no requests meanwhile."""
-        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Defragment(rpc.DefragmentRequest(), timeout=LONG))
+        await self._call(
+            lambda grpc: rpc.MaintenanceStub(grpc).Defragment(
+                rpc.DefragmentRequest(), timeout=FULL_SCAN_TIMEOUT_SECONDS
+            )
+        )
 
-    async def end_space_alarms(self) -> None:
+    async def clear_space_alarms(self) -> None:
         """Let all members accept writes again."""
 
         async def alarm(request: rpc.AlarmRequest) -> rpc.AlarmResponse:
-            return await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=AGREED))
+            return await self._call(
+                lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=QUORUM_TIMEOUT_SECONDS)
+            )
 
         for active in (await alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.GET, alarm=rpc.NOSPACE))).alarms:
             deactivation = rpc.AlarmRequest(
@@ -151,22 +161,22 @@ class EtcdClient:
             )
             await alarm(deactivation)
 
-    async def pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
+    async def read_pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
         """Yield all keys and values at one revision, page by page."""
         response = await self._range(
-            rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True), LONG
+            rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True), FULL_SCAN_TIMEOUT_SECONDS
         )
         # Each request names the end of its range, because with only a limit etcd would scan all later keys.
         for first, end in pairwise([*(pair.key for pair in response.kvs[::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]):
             page = await self._range(
-                rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision), LONG
+                rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision), FULL_SCAN_TIMEOUT_SECONDS
             )
             yield [(pair.key.decode(), pair.value) for pair in page.kvs]
 
-    async def _range(self, request: rpc.RangeRequest, seconds: float = AGREED) -> rpc.RangeResponse:
+    async def _range(self, request: rpc.RangeRequest, seconds: float = QUORUM_TIMEOUT_SECONDS) -> rpc.RangeResponse:
         return await self._call(lambda grpc: rpc.KVStub(grpc).Range(request, timeout=seconds, metadata=()))
 
 
-def _convert_members(members: Iterable[rpc.Member]) -> tuple[Seat, ...]:
-    converted = [Seat(member.ID, member.name, member.peerURLs[0], not member.isLearner) for member in members]
+def _convert_members(members: Iterable[rpc.Member]) -> tuple[EtcdMember, ...]:
+    converted = [EtcdMember(member.ID, member.name, member.peerURLs[0], not member.isLearner) for member in members]
     return tuple(sorted(converted, key=lambda member: member.id))

@@ -15,26 +15,36 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
-from dkronpy.cluster.config import Address, Profile, Settings
+from dkronpy.cluster.config import HostPort, NetworkProfile, Settings
+from dkronpy.cluster.replication.data_directory import (
+    ETCD_SOCKET_NAME,
+    DataDirectory,
+    EtcdMember,
+    Membership,
+    ReplicationError,
+)
 from dkronpy.cluster.replication.etcd import certificates
-from dkronpy.cluster.replication.etcd.process import EtcdProcess, EtcdProgram, find_program, keep_program
-from dkronpy.cluster.replication.etcd.versions import RELEASES, minor, why_unfit
-from dkronpy.cluster.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
-from dkronpy.cluster.rpc.channel import Keys
-from dkronpy.storage.store.contract import Unavailable
-from dkronpy.util.net.sockets import bound
+from dkronpy.cluster.replication.etcd.process import EtcdProcess, EtcdProgram, copy_program, find_program
+from dkronpy.cluster.replication.etcd.versions import RELEASES_URL, minor_version, why_incompatible
+from dkronpy.cluster.rpc.channel import KeyProvider
+from dkronpy.storage.store.contract import StoreUnavailableError
+from dkronpy.util.net.sockets import bind_socket
 
 if TYPE_CHECKING:
-    from dkronpy.cluster.replication.etcd.client import EtcdClient
+    from dkronpy.cluster.replication.etcd.client import EtcdAdminClient
 
 log = logging.getLogger(__name__)
 
-STARTING: Final = 120.0
-_TIMING_MS_BY_PROFILE: Final = {Profile.LOCAL: (50, 500), Profile.LAN: (50, 500), Profile.WAN: (250, 2500)}
+START_TIMEOUT_SECONDS: Final = 120.0
+_TIMING_MS_BY_PROFILE: Final = {
+    NetworkProfile.LOCAL: (50, 500),
+    NetworkProfile.LAN: (50, 500),
+    NetworkProfile.WAN: (250, 2500),
+}
 """etcd's heartbeat interval and election timeout for each network profile."""
 _COMMON_OPTIONS: Final = {
-    "ETCD_LISTEN_CLIENT_URLS": f"unix://{SOCKET}",
-    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{SOCKET}",
+    "ETCD_LISTEN_CLIENT_URLS": f"unix://{ETCD_SOCKET_NAME}",
+    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{ETCD_SOCKET_NAME}",
     "ETCD_ENABLE_GRPC_GATEWAY": "false",
     "ETCD_LOGGER": "zap",
     "ETCD_LOG_LEVEL": "warn",
@@ -49,30 +59,32 @@ class LocalEtcd:
     """This server's etcd member. `on_end` is called when its process ends. Methods raise ReplicationError and
     OSError."""
 
-    def __init__(self, settings: Settings, directory: DataDirectory, keys: Keys, on_end: Callable[[], None]) -> None:
+    def __init__(
+        self, settings: Settings, directory: DataDirectory, keys: KeyProvider, on_end: Callable[[], None]
+    ) -> None:
         self._settings = settings
         self._directory = directory
         self._keys = keys
         self._certificates = certificates.MemberCertificates(directory.etcd)
         self.process = EtcdProcess(directory.etcd, on_end)
-        self.url = f"https://{Address(settings.advertise_host, settings.etcd_port)}"
+        self.url = f"https://{HostPort(settings.advertise_host, settings.etcd_port)}"
         """Where the other members reach this one."""
         self._copied_version = ""
 
     @cached_property
-    def client(self) -> EtcdClient:
-        from dkronpy.cluster.replication.etcd.client import EtcdClient
+    def client(self) -> EtcdAdminClient:
+        from dkronpy.cluster.replication.etcd.client import EtcdAdminClient
 
-        return EtcdClient(self._directory.etcd_address)
+        return EtcdAdminClient(self._directory.etcd_address)
 
     # ---- the program
 
-    async def program(self, membership: Membership) -> EtcdProgram:
+    async def select_program(self, membership: Membership) -> EtcdProgram:
         """Return the program to run in this cluster."""
-        program, _ = await self.choose(membership)
+        program, _ = await self.select_program_with_warning(membership)
         return program
 
-    async def choose(self, membership: Membership) -> tuple[EtcdProgram, str]:
+    async def select_program_with_warning(self, membership: Membership) -> tuple[EtcdProgram, str]:
         """Return the installed program and an empty string, or else the fallback and a warning that says why.
 
         The fallback also replaces a new version that crashes. If the fallback crashes too, the new version is tried
@@ -88,7 +100,7 @@ class LocalEtcd:
             if fallback is not None and fallback.version != installed.version:
                 return fallback, (
                     f"etcd {installed.version} has crashed here, so this server stays on {fallback.version}: look "
-                    f"for the cause in {self.process.log}, and install another version, or restart this server "
+                    f"for the cause in {self.process.log_file}, and install another version, or restart this server "
                     "to try again"
                 )
         return installed, ""
@@ -96,7 +108,7 @@ class LocalEtcd:
     async def _find_fallback(self, membership: Membership) -> EtcdProgram | None:
         """Return the fallback program, if it exists and is compatible with the cluster."""
         try:
-            return await _find_compatible_program(str(self._directory.kept_etcd), membership)
+            return await _find_compatible_program(str(self._directory.fallback_etcd_program), membership)
         except ReplicationError as error:
             log.debug("the kept copy of etcd is of no use: %s", error)
             return None
@@ -108,23 +120,23 @@ class LocalEtcd:
 
     async def rule_out_program(self, membership: Membership) -> None:
         """Raise ReplicationError if the last crash may be the fault of the program, and not of the data."""
-        await self.program(membership)
+        await self.select_program(membership)
         if failed := self._failed_version(membership):
             working_version = _last_working_version(membership)
             raise ReplicationError(
                 f"version {failed} crashes with the data of {working_version}: {self.process.why_ended()}; install "
-                f"etcd {working_version} again, or unpack it from {RELEASES} and name it with --etcd"
+                f"etcd {working_version} again, or unpack it from {RELEASES_URL} and name it with --etcd"
             )
 
-    async def keep_program(self) -> None:
+    async def save_fallback_program(self) -> None:
         """Copy the running program as the fallback. The store works without one, so each version gets only one
         attempt."""
         process = self.process
-        if process.executable is None or process.version == self._copied_version or process.lacks_room():
+        if process.executable is None or process.version == self._copied_version or process.is_disk_full():
             return
         self._copied_version = process.version
         try:
-            await asyncio.to_thread(keep_program, process.executable, self._directory.kept_etcd)
+            await asyncio.to_thread(copy_program, process.executable, self._directory.fallback_etcd_program)
         except (ReplicationError, OSError) as error:
             log.warning("can't keep a copy of etcd to go back to if a new version fails: %s", error)
 
@@ -134,22 +146,22 @@ class LocalEtcd:
         """Check that etcd's port is free, and import the slow-loading client in a thread."""
         await asyncio.to_thread(import_module, "dkronpy.cluster.replication.etcd.client")
         self._directory.etcd.mkdir(mode=0o700, exist_ok=True)
-        if not self.process.running:
+        if not self.process.is_running:
             address = await self._resolve_listen_address()
             try:
-                bound(address.host, address.port).close()
+                bind_socket(address.host, address.port).close()
             except OSError as error:
                 raise ReplicationError(
                     f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"
                 ) from error
 
-    async def _resolve_listen_address(self) -> Address:
+    async def _resolve_listen_address(self) -> HostPort:
         """Return the IP address and port to listen on. etcd accepts no host name there."""
         settings = self._settings
         addresses = await asyncio.get_running_loop().getaddrinfo(settings.bind_host, None, type=socket.SOCK_STREAM)
-        return Address(str(min(addresses)[4][0]), settings.etcd_port)
+        return HostPort(str(min(addresses)[4][0]), settings.etcd_port)
 
-    def renew_certificate(self, members: Sequence[Seat]) -> None:
+    def renew_certificate(self, members: Sequence[EtcdMember]) -> None:
         """Renew the certificate if needed. It also covers this member's URL in `members`, which peers may still use."""
         urls = [self.url, *(member.url for member in members if member.name == self._settings.node_name)]
         self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
@@ -158,28 +170,28 @@ class LocalEtcd:
         """Return the options for which a running member has to restart."""
         settings = self._settings
         heartbeat, election = _TIMING_MS_BY_PROFILE[settings.profile]
-        experimental = "EXPERIMENTAL_" if minor(version) < (3, 6) else ""
+        experimental = "EXPERIMENTAL_" if minor_version(version) < (3, 6) else ""
         return _COMMON_OPTIONS | {
             "ETCD_NAME": settings.node_name,
             "ETCD_DATA_DIR": self._directory.etcd_data.name,
             "ETCD_INITIAL_ADVERTISE_PEER_URLS": self.url,
-            "ETCD_PEER_CERT_FILE": certificates.OWN,
-            "ETCD_PEER_KEY_FILE": certificates.OWN,
-            "ETCD_PEER_TRUSTED_CA_FILE": certificates.TRUSTED,
+            "ETCD_PEER_CERT_FILE": certificates.MEMBER_FILE_NAME,
+            "ETCD_PEER_KEY_FILE": certificates.MEMBER_FILE_NAME,
+            "ETCD_PEER_TRUSTED_CA_FILE": certificates.AUTHORITIES_FILE_NAME,
             "ETCD_PEER_CLIENT_CERT_AUTH": "true",
             f"ETCD_{experimental}PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",  # connections may come through NAT
             "ETCD_HEARTBEAT_INTERVAL": str(heartbeat),
             "ETCD_ELECTION_TIMEOUT": str(election),
             "ETCD_QUOTA_BACKEND_BYTES": str(settings.etcd_quota),
             "HTTPS_PROXY": proxy,
-            "DKRON_ETCD_TRUSTS": certificates.fingerprint(self._keys()),
+            "DKRON_ETCD_TRUSTS": certificates.fingerprint_keys(self._keys()),
         }
 
-    def outdated(self, program: EtcdProgram, proxy: str) -> bool:
+    def is_outdated(self, program: EtcdProgram, proxy: str) -> bool:
         """Whether the process runs another version, or with other options or keys."""
-        return program.version != self.process.version or self.reconfigured(proxy)
+        return program.version != self.process.version or self.has_outdated_options(proxy)
 
-    def reconfigured(self, proxy: str) -> bool:
+    def has_outdated_options(self, proxy: str) -> bool:
         """Whether the process runs with other options or keys."""
         return not self._options(self.process.version, proxy).items() <= self.process.options.items()
 
@@ -187,7 +199,7 @@ class LocalEtcd:
     def trusts_removed_key(self) -> bool:
         """Whether the process has to restart to lock out members that only have a removed key."""
         started_with = self.process.options.get("DKRON_ETCD_TRUSTS", "")
-        return self.process.running and self._certificates.may_trust_others(self._keys(), started_with)
+        return self.process.is_running and self._certificates.may_trust_other_keys(self._keys(), started_with)
 
     async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
         """Start etcd, with `new` as the first member of a cluster. An etcd without data only starts if `membership`
@@ -195,8 +207,8 @@ class LocalEtcd:
         me = self._settings.node_name
         listen_address = await self._resolve_listen_address()
         self.renew_certificate(membership.seats)
-        self._certificates.trust(self._keys())
-        (self._directory.etcd / SOCKET).unlink(missing_ok=True)  # an etcd that was killed leaves it
+        self._certificates.write_authorities(self._keys())
+        (self._directory.etcd / ETCD_SOCKET_NAME).unlink(missing_ok=True)  # an etcd that was killed leaves it
         others = [
             f"{member.name or member.id}={member.url}" for member in membership.seats if member.id != membership.seat
         ]
@@ -208,23 +220,23 @@ class LocalEtcd:
         }
         self.process.start(program, self._options(program.version, proxy) | at_start)
 
-    async def leading(self) -> None:
+    async def wait_until_leader(self) -> None:
         """Wait until a member without others has elected itself."""
-        deadline = asyncio.get_running_loop().time() + STARTING
+        deadline = asyncio.get_running_loop().time() + START_TIMEOUT_SECONDS
         while asyncio.get_running_loop().time() < deadline:
-            if not self.process.running:
+            if not self.process.is_running:
                 raise ReplicationError(f"etcd has ended: {self.process.why_ended()}")
-            with suppress(Unavailable):  # not yet
-                if (await self.client.state()).leads:
+            with suppress(StoreUnavailableError):  # not yet
+                if (await self.client.fetch_state()).leads:
                     return
             await asyncio.sleep(0.05)
-        raise ReplicationError(f"etcd has not started within {STARTING:.0f} s: {self.process.why_ended()}")
+        raise ReplicationError(f"etcd has not started within {START_TIMEOUT_SECONDS:.0f} s: {self.process.why_ended()}")
 
-    async def stop(self, *, at_once: bool = False) -> None:
+    async def stop(self, *, kill: bool = False) -> None:
         # Reading the cached property would import gRPC on a server that has never needed it.
         if "client" in vars(self):
             await self.client.close()
-        await (self.process.stop(0) if at_once else self.process.stop())
+        await (self.process.stop(0) if kill else self.process.stop())
 
 
 def _last_working_version(membership: Membership) -> str:
@@ -237,7 +249,9 @@ async def _find_compatible_program(name: str, membership: Membership) -> EtcdPro
 
     A member that is already upgraded may keep its version, even if a member with an older version has joined since."""
     program = await asyncio.to_thread(find_program, name)
-    is_already_upgraded = program.version == membership.proven and minor(program.version) >= minor(membership.version)
-    if not is_already_upgraded and (problem := why_unfit(program.version, membership.version)):
+    is_already_upgraded = program.version == membership.proven and minor_version(program.version) >= minor_version(
+        membership.version
+    )
+    if not is_already_upgraded and (problem := why_incompatible(program.version, membership.version)):
         raise ReplicationError(problem)
     return program

@@ -18,20 +18,20 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cluster.replication.etcd.versions import INSTALL, OLDEST, minor
-from dkronpy.cluster.replication.files import ReplicationError
+from dkronpy.cluster.replication.data_directory import ReplicationError
+from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE, MIN_ETCD_VERSION, minor_version
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.watch import ProcessWatch
 
-STOPPING: Final = 3.0
-LOG_BYTES: Final = 5 << 20
+STOP_TIMEOUT_SECONDS: Final = 3.0
+MAX_LOG_BYTES: Final = 5 << 20
 _MIN_FREE_BYTES: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
-LOADED_PER_SECOND: Final = 1 << 20
+LOAD_BYTES_PER_SECOND: Final = 1 << 20
 """The rate at which even a slow etcd loads or receives its data."""
-OTHER_MEMBERS: Final = "member count is unequal"
+MEMBER_MISMATCH_MESSAGE: Final = "member count is unequal"
 """A new etcd logs this if a peer lists more or fewer members than the new etcd was started with."""
-REMOVED: Final = "permanently removed"
+MEMBER_REMOVED_MESSAGE: Final = "permanently removed"
 _MARKER_VARIABLE: Final = "DKRON_OWN_ETCD"
 """An environment variable that distinguishes an etcd that an agent has started from any other process."""
 _VERSION_VARIABLE: Final = "DKRON_ETCD_VERSION"
@@ -50,18 +50,18 @@ def find_program(name: str) -> EtcdProgram:
     """Return the program with this name or path, and its version. Raises ReplicationError."""
     path = shutil.which(name)
     if path is None:
-        raise ReplicationError(f"several servers need the program {name}, which is missing: {INSTALL}")
+        raise ReplicationError(f"several servers need the program {name}, which is missing: {INSTALL_ADVICE}")
     try:
         status = os.stat(path)
         version = _read_version(path, status.st_ino, status.st_mtime_ns)
     except (OSError, ValueError) as error:
-        raise ReplicationError(f"{path} does not work ({error}): {INSTALL}") from error
-    if minor(version) < minor(OLDEST):
-        raise ReplicationError(f"{path} is version {version}: {INSTALL}")
+        raise ReplicationError(f"{path} does not work ({error}): {INSTALL_ADVICE}") from error
+    if minor_version(version) < minor_version(MIN_ETCD_VERSION):
+        raise ReplicationError(f"{path} is version {version}: {INSTALL_ADVICE}")
     return EtcdProgram(os.path.abspath(path), version)
 
 
-def keep_program(path: str, copy: Path) -> None:
+def copy_program(path: str, copy: Path) -> None:
     """Copy a program, unless the copy has its version already. Raises ReplicationError and OSError."""
     version = find_program(path).version
     with suppress(ReplicationError):  # there is no copy that works
@@ -115,7 +115,7 @@ class EtcdProcess:
     def __init__(self, directory: Path, on_end: Callable[[], None]) -> None:
         self._directory = directory
         self._on_end = on_end
-        self.log = directory / "etcd.log"
+        self.log_file = directory / "etcd.log"
         self._watch: ProcessWatch | None = None
         self._ended = asyncio.Event()
         self._ended.set()
@@ -126,7 +126,7 @@ class EtcdProcess:
         """The version of the last process that has ended by itself."""
 
     @property
-    def running(self) -> bool:
+    def is_running(self) -> bool:
         return self._watch is not None
 
     @property
@@ -141,7 +141,7 @@ class EtcdProcess:
 
     def has_crashed(self) -> bool:
         """Return whether the process has ended unexpectedly. Each crash is reported only once."""
-        crashed = self._should_run and not self.running
+        crashed = self._should_run and not self.is_running
         self._should_run &= not crashed
         return crashed
 
@@ -159,7 +159,7 @@ class EtcdProcess:
 
     def start(self, program: EtcdProgram, options: Mapping[str, str]) -> None:
         environment = {**_inherited_environment(), **options, _MARKER_VARIABLE: "1", _VERSION_VARIABLE: program.version}
-        with open(os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
+        with open(os.open(self.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
             process = subprocess.Popen(
                 [program.path],
                 cwd=self._directory,
@@ -189,7 +189,7 @@ class EtcdProcess:
         self._ended.set()
         self._on_end()
 
-    async def stop(self, seconds: float = STOPPING) -> None:
+    async def stop(self, seconds: float = STOP_TIMEOUT_SECONDS) -> None:
         """Ask the process to end, and kill it after `seconds`."""
         self._should_run = False
         self._send_signal(signal.SIGTERM)
@@ -202,37 +202,37 @@ class EtcdProcess:
 
     def _send_signal(self, number: signal.Signals) -> None:
         if self._watch is not None:
-            self._watch.send(number)
+            self._watch.send_signal(number)
 
     # ---- its log
 
-    def trim_log(self) -> None:
+    def rotate_log(self) -> None:
         """Move the content of a log that has grown too long to `etcd.log.1`. Raises OSError."""
-        if self.log.exists() and self.log.stat().st_size > LOG_BYTES:
+        if self.log_file.exists() and self.log_file.stat().st_size > MAX_LOG_BYTES:
             # etcd keeps the file open, so renaming it would not start a new log.
-            shutil.copy(self.log, self.log.with_suffix(".log.1"))
-            os.truncate(self.log, 0)
+            shutil.copy(self.log_file, self.log_file.with_suffix(".log.1"))
+            os.truncate(self.log_file, 0)
 
-    def lacks_room(self) -> bool:
+    def is_disk_full(self) -> bool:
         """Whether the disk is too full for etcd to start. Raises OSError."""
         return shutil.disk_usage(self._directory).free < _MIN_FREE_BYTES
 
     def why_ended(self) -> str:
         """Return the likely reason why etcd has ended: a full disk, or the log's last fatal message. Raises OSError."""
-        if self.lacks_room():
+        if self.is_disk_full():
             return f"the disk of {self._directory} is full: free some space"
-        with self.log.open("rb") as file:
+        with self.log_file.open("rb") as file:
             file.seek(max(file.seek(0, os.SEEK_END) - 20_000, 0))
             lines = file.read().decode(errors="replace").splitlines()
         messages = [text for line in lines if (text := _parse_fatal_message(line))]
-        return f"{messages[-1]} (see {self.log})" if messages else f"see {self.log}"
+        return f"{messages[-1]} (see {self.log_file})" if messages else f"see {self.log_file}"
 
 
 def _parse_fatal_message(line: str) -> str:
     """Return the message of a line of the log, if it could be the reason for the end."""
     try:
         entry = json.loads(line)
-        serious = entry["level"] in ("fatal", "panic") or REMOVED in line
+        serious = entry["level"] in ("fatal", "panic") or MEMBER_REMOVED_MESSAGE in line
         return ": ".join(filter(None, (entry["msg"], entry.get("error")))) if serious else ""
     except (ValueError, KeyError, TypeError):
         return line[:300] if line.startswith(("panic:", "fatal error:")) else ""

@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-OLDEST: Final = "3.4"
-RELEASES: Final = "https://github.com/etcd-io/etcd/releases"
+MIN_ETCD_VERSION: Final = "3.4"
+RELEASES_URL: Final = "https://github.com/etcd-io/etcd/releases"
 """Where etcd's makers publish every version, as a program that runs on any Linux."""
-INSTALL: Final = (
-    f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
-    f"by unpacking it from {RELEASES} and naming it with --etcd"
+INSTALL_ADVICE: Final = (
+    f"install etcd {MIN_ETCD_VERSION} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
+    f"by unpacking it from {RELEASES_URL} and naming it with --etcd"
 )
 
 _FIRST_SAFE_RELEASES: Final = {
@@ -33,30 +33,30 @@ def _parse_version(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in re.findall(r"\d+", version.partition("-")[0])[:3])
 
 
-def minor(version: str) -> tuple[int, int]:
+def minor_version(version: str) -> tuple[int, int]:
     """Return the first two numbers of a version."""
     first, second = _parse_version(version)[:2]
     return first, second
 
 
-def oldest(versions: Iterable[str]) -> str:
+def oldest_version(versions: Iterable[str]) -> str:
     """Return the oldest of the versions that are known; "" if none is."""
     return min(filter(None, versions), key=_parse_version, default="")
 
 
 def _required_release(version: str, releases: dict[tuple[int, int], str]) -> str | None:
     """Return the release that is listed for this minor version, if the version is older."""
-    release = releases.get(minor(version))
+    release = releases.get(minor_version(version))
     return release if release and _parse_version(version) < _parse_version(release) else None
 
 
-def why_unfit(program: str, cluster: str) -> str | None:
+def why_incompatible(program: str, cluster: str) -> str | None:
     """Return why etcd version `program` may not run in a cluster whose oldest member has version `cluster`, and what to
     install, or None. `cluster` is empty for a new cluster, which any version may start."""
     if not cluster:
         return None
-    first, second = current = minor(cluster)
-    next_minor, program_minor = (first, second + 1), minor(program)
+    first, second = current = minor_version(cluster)
+    next_minor, program_minor = (first, second + 1), minor_version(program)
     prerequisite = _required_release(cluster, _UPGRADE_PREREQUISITES)
     if program_minor not in (current, next_minor):
         rule = "etcd only moves up, by one minor version at a time"
@@ -73,5 +73,5 @@ def why_unfit(program: str, cluster: str) -> str | None:
         return None
     return (
         f"this server has etcd {program}, but the cluster runs {cluster}, and {rule}: install the newest etcd "
-        f"{advised[0]}.{advised[1]}, or unpack it from {RELEASES} and name it with --etcd"
+        f"{advised[0]}.{advised[1]}, or unpack it from {RELEASES_URL} and name it with --etcd"
     )

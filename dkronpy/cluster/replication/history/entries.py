@@ -9,13 +9,13 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
-from dkronpy.storage.history.contract import HistoryError, HistoryRejected
-from dkronpy.storage.history.tables import Key
-from dkronpy.storage.store.contract import MAX_BYTES
+from dkronpy.storage.history.contract import HistoryError, HistoryRejectedError
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 
-PART_BYTES: Final = MAX_BYTES - 10_000
+MAX_PART_BYTES: Final = MAX_COMMIT_BYTES - 10_000
 """The rest of a commit is for keys and names."""
 
 
@@ -36,23 +36,23 @@ _decode_change: Final = msgspec.msgpack.Decoder(HistoryChange).decode
 _decode_changes: Final = msgspec.msgpack.Decoder(list[HistoryChange]).decode
 
 
-def packed(change: HistoryChange) -> bytes:
+def encode_change(change: HistoryChange) -> bytes:
     """Encode a change for `split_batch`, or reject it with a HistoryError."""
     try:
         data = encode(change)
         # An entry that can't be decoded would block the log on all servers.
         _decode_change(data)
     except (msgspec.MsgspecError, OverflowError, UnicodeError) as error:
-        raise HistoryRejected(f"the history can't hold this: {error}") from error
+        raise HistoryRejectedError(f"the history can't hold this: {error}") from error
     return data
 
 
-def parts_of(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
+def split_batch(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
     """Yield the parts of a new batch of encoded changes."""
     data, batch = encode([msgspec.Raw(change) for change in changes]), os.urandom(8)
-    starts = range(0, len(data), PART_BYTES)
+    starts = range(0, len(data), MAX_PART_BYTES)
     for index, start in enumerate(starts):
-        yield BatchPart(server, batch, index, len(starts), data[start : start + PART_BYTES])
+        yield BatchPart(server, batch, index, len(starts), data[start : start + MAX_PART_BYTES])
 
 
 def digest(entry: bytes) -> bytes:
@@ -60,7 +60,7 @@ def digest(entry: bytes) -> bytes:
     return hashlib.sha256(entry).digest()[:16]
 
 
-def read_part(entry: bytes) -> BatchPart:
+def decode_part(entry: bytes) -> BatchPart:
     """Decode a log entry. Raises HistoryError."""
     try:
         return _decode_part(entry)
@@ -68,7 +68,7 @@ def read_part(entry: bytes) -> BatchPart:
         raise _decoding_error(error) from error
 
 
-def read_batch(data: bytes) -> list[HistoryChange]:
+def decode_batch(data: bytes) -> list[HistoryChange]:
     """Return the changes in the joined parts of a batch. Raises HistoryError."""
     try:
         return _decode_changes(data)
@@ -80,16 +80,18 @@ def _decoding_error(error: Exception) -> HistoryError:
     return HistoryError(f"can't read what another server wrote to the history ({error}): upgrade this server")
 
 
-def key_of(chunk: OutputChunk) -> Key:
+def execution_key_of(chunk: OutputChunk) -> ExecutionKey:
     return chunk.job, chunk.group, chunk.attempt, chunk.node
 
 
-def without_dropped(runs: WriteRuns) -> WriteRuns:
+def drop_truncated_chunks(runs: WriteRuns) -> WriteRuns:
     """Return the change without the output chunks that would be truncated at once: only the end of an output is
     kept."""
-    ends: dict[Key, int] = {}
+    ends: dict[ExecutionKey, int] = {}
     for chunk in runs.chunks:
         if chunk.data:
-            ends[key_of(chunk)] = max(ends.get(key_of(chunk), 0), chunk.offset + len(chunk.data))
-    kept = [c for c in runs.chunks if c.data and c.offset + len(c.data) > ends[key_of(c)] - runs.limits[c.job]]
+            ends[execution_key_of(chunk)] = max(ends.get(execution_key_of(chunk), 0), chunk.offset + len(chunk.data))
+    kept = [
+        c for c in runs.chunks if c.data and c.offset + len(c.data) > ends[execution_key_of(c)] - runs.limits[c.job]
+    ]
     return WriteRuns(runs.executions, kept, runs.limits)

@@ -11,26 +11,26 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from dkronpy.cluster.replication.history.file import AppliedPart, ReplicaFile
-from dkronpy.cluster.replication.history.log import RETRY, START, HistoryLog, LogPlace
-from dkronpy.cluster.replication.history.renewal import FileRenewal
-from dkronpy.cluster.replication.history.transfer import Fetch
-from dkronpy.storage.history.contract import HistoryDamaged, HistoryError
+from dkronpy.cluster.replication.history.log import RETRY_DELAY_SECONDS, START_POSITION, HistoryLog, LogPosition
+from dkronpy.cluster.replication.history.replica_file import AppliedPart, ReplicaFile
+from dkronpy.cluster.replication.history.resync import ReplicaResync
+from dkronpy.cluster.replication.history.transfer import FetchFile
+from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.backoff import Backoff
-from dkronpy.util.logs import FirstFailure
+from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
-MARKING = 1.0
-BEHIND = 30.0
+CHECKPOINT_INTERVAL_SECONDS = 1.0
+MAX_LAG_SECONDS = 30.0
 """How long a file may stay behind its peers' files and still count as up to date."""
-PAUSE_FIRST = 0.1
-PAUSE_MAX = 10.0
-REPAIR_PAUSE_FIRST = 5.0
+FIRST_RETRY_SECONDS = 0.1
+MAX_RETRY_SECONDS = 10.0
+FIRST_REPAIR_RETRY_SECONDS = 5.0
 """A damaged file that still takes writes is repaired less eagerly: each attempt may copy a whole file in vain."""
-REPAIR_PAUSE_MAX = 600.0
+MAX_REPAIR_RETRY_SECONDS = 600.0
 
 
 @dataclass(eq=False, repr=False)
@@ -44,60 +44,60 @@ class LogFollower:
     _up_to_date: asyncio.Event
 
     def __post_init__(self) -> None:
-        self._position: LogPlace | None = None
+        self._position: LogPosition | None = None
         """The file's position in the log. It is None if unknown, or if the log does not continue from there."""
         self._behind_since: float | None = None
         self._copying = False
         self._follows = False
-        self._resync = FileRenewal(self.log, self._file, self._peer_addresses, self._report_progress)
+        self._resync = ReplicaResync(self.log, self._file, self._peer_addresses, self._report_progress)
         self._next_repair = 0.0
-        self._repair_backoff = Backoff(REPAIR_PAUSE_FIRST, REPAIR_PAUSE_MAX)
+        self._repair_backoff = Backoff(FIRST_REPAIR_RETRY_SECONDS, MAX_REPAIR_RETRY_SECONDS)
         self._repair_error = ""
         """Why the last attempt to replace a damaged file has failed."""
-        self.trouble: HistoryError | None = None
+        self.error: HistoryError | None = None
         """Why the file does not follow the log at the moment."""
-        self.own: AppliedPart | None = None
+        self.last_own_part: AppliedPart | None = None
         """This server's newest entry in the file."""
 
     @property
-    def settled(self) -> bool:
+    def is_state_known(self) -> bool:
         """Whether it is known yet if the file can follow the log."""
-        return self._follows or self.trouble is not None
+        return self._follows or self.error is not None
 
     @property
     def fault(self) -> str:
         """What is wrong with the file, or nothing."""
-        return self._repair_error or str(self.trouble or self._file.damage)
+        return self._repair_error or str(self.error or self._file.damage)
 
-    async def reach(self, number: int) -> None:
+    async def wait_for_entry(self, number: int) -> None:
         """Wait until the file has the entries up to this number. Raises HistoryError if it can't."""
 
         def reached() -> bool:
             return self._position is not None and self._position.number >= number
 
-        await self.log.until(lambda: reached() or self.trouble is not None)
+        await self.log.wait_until(lambda: reached() or self.error is not None)
         if not reached():
-            self.check()
+            self.raise_if_failing()
 
-    def check(self) -> None:
+    def raise_if_failing(self) -> None:
         """Raise HistoryError if the file does not follow the log at the moment."""
-        if self.trouble is not None:
-            raise type(self.trouble)(*self.trouble.args)
+        if self.error is not None:
+            raise type(self.error)(*self.error.args)
 
     # ---- the file
 
-    async def follow(self, fetch: Fetch) -> None:
+    async def follow(self, fetch: FetchFile) -> None:
         """Keep the file up to date, until cancelled."""
-        failures = FirstFailure(log)
-        backoff = Backoff(PAUSE_FIRST, PAUSE_MAX)
-        await self.log.until(lambda: self.log.loaded)
+        failures = FirstFailureLogger(log)
+        backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        await self.log.wait_until(lambda: self.log.is_loaded)
         while True:
             try:
-                with self._file.noting_damage():
+                with self._file.recording_damage():
                     await self._advance(fetch)
             except StoreError as error:  # the mirror reports the store's faults
                 log.debug("can't read the history's log, trying again: %s", error)
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(RETRY_DELAY_SECONDS)
             except HistoryError as error:
                 failures.failed("this server's history is not up to date, trying again: %s", error)
                 self._set_error(error)
@@ -105,22 +105,22 @@ class LogFollower:
             else:
                 failures.succeeded()
                 backoff.reset()
-                await self.log.until(lambda: self._position != self.log.head or self._is_repair_due)
+                await self.log.wait_until(lambda: self._position != self.log.head or self._is_repair_due)
 
-    async def _advance(self, fetch: Fetch) -> None:
+    async def _advance(self, fetch: FetchFile) -> None:
         """Apply the next entries, or get another file."""
         if self._behind_since is None:
             self._behind_since = time.monotonic()
         if self._position is not None and self._is_repair_due:
             await self._repair(fetch)
         if self._position is None:
-            self._position = await self._resync.place()
+            self._position = await self._resync.find_position()
         if self._position is None:
             self._up_to_date.clear()
             await self._replace_file(fetch)
             return
         head = self.log.head
-        if not self.log.may_pass(self._position):
+        if not self.log.may_contain(self._position):
             self._position = None
             return
         if self._position < head:
@@ -128,10 +128,12 @@ class LogFollower:
             if not entries or entries[-1][0] != self._position.number + len(entries):
                 # The next entries are no longer in the log, so only a peer's file can fill the gap.
                 await self.log.load()
-                self._resync.gap, self._position = self._position.number + 1, None
+                self._resync.missing_entry, self._position = self._position.number + 1, None
                 return
             self._position, applied = await self._file.apply(entries)
-            self.own = next((entry for entry in reversed(applied) if entry.part.server == self._name), self.own)
+            self.last_own_part = next(
+                (entry for entry in reversed(applied) if entry.part.server == self._name), self.last_own_part
+            )
         if self._position >= head:
             self._behind_since = None
             self._up_to_date.set()
@@ -140,10 +142,10 @@ class LogFollower:
 
     @property
     def _is_repair_due(self) -> bool:
-        stuck = isinstance(self.trouble, HistoryDamaged)
+        stuck = isinstance(self.error, HistoryDamagedError)
         return bool(self._file.damage) and (stuck or time.monotonic() >= self._next_repair)
 
-    async def _repair(self, fetch: Fetch) -> None:
+    async def _repair(self, fetch: FetchFile) -> None:
         """Replace a damaged file. Until that works, the server uses what is left of it: all servers may have the same
         damage, and jobs must go on."""
         self._next_repair = time.monotonic() + self._repair_backoff.next_delay()
@@ -157,12 +159,12 @@ class LogFollower:
                 log.warning("%s", error)
             self._repair_error = str(error)
 
-    async def _replace_file(self, fetch: Fetch) -> None:
+    async def _replace_file(self, fetch: FetchFile) -> None:
         """Download a peer's file. Meanwhile, a checkpoint at the log's start keeps the peers from trimming the log."""
         self._copying, self._position = True, None
         try:
-            await self.log.mark(self._name, START)
-            await self._resync.renew(fetch)
+            await self.log.write_checkpoint(self._name, START_POSITION)
+            await self._resync.replace_file(fetch)
             self._repair_error = ""
         finally:
             self._copying = False
@@ -173,36 +175,38 @@ class LogFollower:
         self._set_error(HistoryError(progress))
 
     def _set_error(self, error: HistoryError | None) -> None:
-        self.trouble = error
-        self.log.announce()
+        self.error = error
+        self.log.notify_waiters()
 
     # ---- the log
 
-    async def tend(self) -> None:
+    async def run_maintenance(self) -> None:
         """Regularly write the checkpoint, trim the log, and check the file for lag and damage, until cancelled."""
-        await self.log.until(lambda: self.log.loaded)
-        await run_periodically(self._maintain, MARKING, wait_first=True)
+        await self.log.wait_until(lambda: self.log.is_loaded)
+        await run_periodically(self._maintain, CHECKPOINT_INTERVAL_SECONDS, wait_first=True)
 
     async def _maintain(self) -> None:
-        late = self._behind_since is not None and time.monotonic() - self._behind_since > BEHIND
-        if late and any(checkpoint > (self._position or START) for checkpoint in self.log.marks.values()):
+        late = self._behind_since is not None and time.monotonic() - self._behind_since > MAX_LAG_SECONDS
+        if late and any(
+            checkpoint > (self._position or START_POSITION) for checkpoint in self.log.checkpoints.values()
+        ):
             self._up_to_date.clear()
         await self._look_for_damage()
         try:
             if self._copying:
-                await self.log.mark(self._name, START)
-            elif self._position != self.log.marks.get(self._name):
-                await self.log.mark(self._name, self._position)
+                await self.log.write_checkpoint(self._name, START_POSITION)
+            elif self._position != self.log.checkpoints.get(self._name):
+                await self.log.write_checkpoint(self._name, self._position)
             await self.log.trim({self._name, *self._peer_addresses()})
         except StoreError as error:  # writers report a log that is too long
             log.debug("can't trim the history's log, trying again: %s", error)
 
     async def _look_for_damage(self) -> None:
         try:
-            await self._file.check()
+            await self._file.check_for_damage()
         except HistoryError as error:  # `follow` reports errors that persist
             log.debug("can't check the history's file: %s", error)
         if self._file.damage:
             if await self._file.is_chosen():
                 self._next_repair = 0.0
-            self.log.announce()
+            self.log.notify_waiters()

@@ -11,22 +11,23 @@ from functools import partial
 from pathlib import Path
 
 from dkronpy.cluster.replication.history import transfer
-from dkronpy.cluster.replication.history.entries import key_of, without_dropped
-from dkronpy.cluster.replication.history.file import ReplicaFile, Standing
+from dkronpy.cluster.replication.history.entries import drop_truncated_chunks, execution_key_of
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.log import HistoryLog, delete_logs
+from dkronpy.cluster.replication.history.replica_file import ReplicaFile, ReplicaState
 from dkronpy.cluster.replication.history.transfer import PATH
-from dkronpy.cluster.replication.history.writer import PATIENCE, LogWriter
-from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.replication.history.writer import WRITE_TIMEOUT_SECONDS, HistoryLogWriter
+from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
-from dkronpy.storage.history.contract import HistoryDamaged, HistoryError, OutputLimit
+from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, OutputLimit
 from dkronpy.storage.history.sqlite.history import SqliteHistory
-from dkronpy.storage.history.tables import Indexed, Key, T, Work
+from dkronpy.storage.history.tables import IndexProgress, T, Work
 from dkronpy.storage.store.contract import Store, StoreError
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
 __all__ = ["PATH", "ReplicatedHistory"]
 
@@ -42,7 +43,7 @@ class _LogWorkers:
 
     log: HistoryLog
     follower: LogFollower
-    writer: LogWriter
+    writer: HistoryLogWriter
 
 
 class ReplicatedHistory(SqliteHistory):
@@ -52,7 +53,7 @@ class ReplicatedHistory(SqliteHistory):
     applies the log to its own file. An era is the lifetime of one etcd cluster, and has its own log. `peer_addresses`
     returns the other members' RPC addresses by name, with "" for an unknown address."""
 
-    own_index = True
+    has_local_index = True
 
     def __init__(
         self,
@@ -61,16 +62,16 @@ class ReplicatedHistory(SqliteHistory):
         *,
         name: str,
         output_limit: OutputLimit,
-        others: Callable[[], Mapping[str, str]],
-        keys: Keys,
+        peer_addresses: Callable[[], Mapping[str, str]],
+        keys: KeyProvider,
     ) -> None:
         super().__init__(path, output_limit=output_limit)
         self._log_store = store
         self._name = name
-        self._peer_addresses = others
+        self._peer_addresses = peer_addresses
         self._keys = keys
         self._file = ReplicaFile(path, self._database, self._on_applied, self._on_replaced)
-        self._listeners: list[Callable[[Key], None]] = []
+        self._listeners: list[Callable[[ExecutionKey], None]] = []
         self._alone = False
         self._workers: _LogWorkers | None = None
         """The workers that accept writes, unless the server is alone."""
@@ -80,7 +81,7 @@ class ReplicatedHistory(SqliteHistory):
         self._switched = asyncio.Event()
         self._file_lock = asyncio.Lock()
         """Held by whoever applies the log to the file or moves the file to another era."""
-        self.whole = asyncio.Event()
+        self.up_to_date = asyncio.Event()
         """Set while the file is complete and close to the log's head."""
 
     @property
@@ -90,13 +91,13 @@ class ReplicatedHistory(SqliteHistory):
             return None
         if fault := self._workers.follower.fault:
             return fault
-        return None if self.whole.is_set() else "catches up with the history of the other servers"
+        return None if self.up_to_date.is_set() else "catches up with the history of the other servers"
 
     async def open(self) -> None:
         """Open the file. Damage is tolerated if there are peers from which the history can be copied."""
         try:
             await super().open()
-        except HistoryDamaged as error:
+        except HistoryDamagedError as error:
             if not self._peer_addresses():
                 raise
             log.warning("%s; this server copies it anew from another one", error.fault)
@@ -109,38 +110,38 @@ class ReplicatedHistory(SqliteHistory):
 
     # ---- eras
 
-    async def begin(self, era: str) -> None:
+    async def begin_era(self, era: str) -> None:
         """Make this file the origin of a new era, durably and without calling the store. Raises HistoryError."""
         self._switch(era)
         try:
-            await self._file.begin(era)
+            await self._file.attach_to_log(era)
         except HistoryError:
             self._switch(None, alone=True)
             raise
         self._start()
 
-    def follow(self, era: str) -> None:
+    def follow_era(self, era: str) -> None:
         """Make this server a member of an era. `run` copies the file from another server if that is needed."""
         if self._workers is None or self._workers.log.era != era:
             self._switch(era)
-            self.whole.clear()
+            self.up_to_date.clear()
         self._start()
 
     def detach(self) -> None:
         """Forget the log, because this server discards its store. The next store may have a different log of the same
         era."""
         self._switch(None)
-        self._file.diverged = False
-        self.whole.clear()
+        self._file.has_diverged = False
+        self.up_to_date.clear()
 
-    async def end(self) -> None:
+    async def continue_alone(self) -> None:
         """Continue alone: apply what is left in the log, and delete it. No other server may use the store. Raises
         HistoryError; then call it again."""
         if self._alone:
             return
         self._switch(None)
         async with self._file_lock:
-            state = await self._file.standing()
+            state = await self._file.read_state()
             try:
                 if state is not None:
                     await self._apply_remaining_entries(state)
@@ -148,12 +149,12 @@ class ReplicatedHistory(SqliteHistory):
             except StoreError as error:
                 raise HistoryError(f"can't take the history's log out of the store: {error}") from error
             if state is not None:
-                await self._file.end()
+                await self._file.detach_from_log()
             self._alone = True
-            self.whole.set()
+            self.up_to_date.set()
 
-    async def _apply_remaining_entries(self, state: Standing) -> None:
-        history_log, number = HistoryLog(self._log_store, state.era), state.place.number
+    async def _apply_remaining_entries(self, state: ReplicaState) -> None:
+        history_log, number = HistoryLog(self._log_store, state.era), state.position.number
         await history_log.load()
         if number < history_log.tail.number:
             log.warning("the history lacks what only the other servers have stored while this one was away")
@@ -167,11 +168,11 @@ class ReplicatedHistory(SqliteHistory):
             self._workers.writer.stop()
             self._switched.set()
         self._alone, self._workers, self._started_workers = alone, None, None
-        self._pruner.abreast = 1 if era is None else _MAX_CONCURRENT_PRUNES
+        self._pruner.concurrency = 1 if era is None else _MAX_CONCURRENT_PRUNES
         if era is not None:
             history_log = HistoryLog(self._log_store, era)
-            follower = LogFollower(history_log, self._file, self._name, self._peer_addresses, self.whole)
-            self._workers = _LogWorkers(history_log, follower, LogWriter(follower, self._name))
+            follower = LogFollower(history_log, self._file, self._name, self._peer_addresses, self.up_to_date)
+            self._workers = _LogWorkers(history_log, follower, HistoryLogWriter(follower, self._name))
 
     def _start(self) -> None:
         if self._started_workers is not self._workers:
@@ -189,10 +190,10 @@ class ReplicatedHistory(SqliteHistory):
                     if (workers := self._started_workers) is None:
                         continue
                     tasks = [
-                        needed(group, workers.log.watch(), "watching the history's log"),
-                        needed(group, workers.follower.follow(fetch), "following the history's log"),
-                        needed(group, workers.follower.tend(), "trimming the history's log"),
-                        needed(group, workers.writer.run(), "writing the history's log"),
+                        start_critical_task(group, workers.log.watch(), "watching the history's log"),
+                        start_critical_task(group, workers.follower.follow(fetch), "following the history's log"),
+                        start_critical_task(group, workers.follower.run_maintenance(), "trimming the history's log"),
+                        start_critical_task(group, workers.writer.run(), "writing the history's log"),
                     ]
                     await self._switched.wait()
                     for task in tasks:
@@ -208,22 +209,22 @@ class ReplicatedHistory(SqliteHistory):
     # ---- reads and writes
 
     async def _read(self, work: Work[T]) -> T:
-        with nullcontext() if self._alone else self._file.noting_damage():
+        with nullcontext() if self._alone else self._file.recording_damage():
             return await super()._read(work)
 
     async def _write(self, work: Work[T]) -> T:
-        with nullcontext() if self._alone else self._file.noting_damage():
+        with nullcontext() if self._alone else self._file.recording_damage():
             return await super()._write(work)
 
-    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         if self._alone:
-            await super()._store(executions, chunks)
+            await super()._submit_write(executions, chunks)
         else:
-            await self._change(without_dropped(self._runs(executions, chunks)))
+            await self._apply_change(drop_truncated_chunks(self._build_write(executions, chunks)))
 
-    async def _change(self, change: HistoryChange) -> int | None:
+    async def _apply_change(self, change: HistoryChange) -> int | None:
         if self._alone:
-            return await super()._change(change)
+            return await super()._apply_change(change)
         return await self._require_workers().writer.write(change)
 
     async def catch_up(self) -> None:
@@ -231,9 +232,9 @@ class ReplicatedHistory(SqliteHistory):
             return
         workers = self._require_workers()
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
                 await workers.log.load()
-                await workers.follower.reach(workers.log.head.number)
+                await workers.follower.wait_for_entry(workers.log.head.number)
         except StoreError as error:
             raise HistoryError(f"can't read the history's log: {error}") from error
         except TimeoutError:
@@ -244,20 +245,20 @@ class ReplicatedHistory(SqliteHistory):
             raise HistoryError("the history is not ready: this server is starting or stopping")
         return self._workers
 
-    def listen(self, grew: Callable[[Key], None]) -> None:
-        self._listeners.append(grew)
+    def listen(self, on_change: Callable[[ExecutionKey], None]) -> None:
+        self._listeners.append(on_change)
 
     def _on_applied(self, changes: Sequence[HistoryChange]) -> None:
         """Notify the readers of live output. Also notify the pruner, because this server may lead, now or later."""
         for change in changes:
             if isinstance(change, RewriteFires):
-                self._pruner.note([change.job])
+                self._pruner.mark_changed([change.job])
             elif isinstance(change, WriteRuns):
-                self._pruner.note(execution.job for execution in change.executions)
-                for key in {*map(key_of, change.chunks), *(execution.key for execution in change.executions)}:
+                self._pruner.mark_changed(execution.job for execution in change.executions)
+                for key in {*map(execution_key_of, change.chunks), *(execution.key for execution in change.executions)}:
                     for grew in self._listeners:
                         grew(key)
 
     def _on_replaced(self) -> None:
         self._pruner.check_all()
-        self._indexing = Indexed()
+        self._index_progress = IndexProgress()

@@ -20,66 +20,67 @@ from urllib.parse import quote
 import msgspec
 
 from dkronpy.storage.store.contract import (
-    Conflict,
     Delete,
-    Entry,
-    Event,
     Guard,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
     Store,
+    StoreConflictError,
+    StoreEntry,
     StoreError,
-    Unavailable,
-    batches,
+    StoreEvent,
+    StoreUnavailableError,
+    split_into_commits,
 )
 
 log = logging.getLogger(__name__)
 
-PREFIX: Final = "/history/"
-PAGE: Final = 32
+KEY_PREFIX: Final = "/history/"
+ENTRIES_PER_PAGE: Final = 32
 """Pages are small, because each entry may be as large as a commit."""
-LONGEST = 256 << 20
+MAX_LOG_BYTES = 256 << 20
 """Writers wait while the log has this size."""
-KEPT = 64 << 20
-AWAY = 15.0
+MAX_BYTES_FOR_ABSENT_SERVER = 64 << 20
+ABSENT_AFTER_SECONDS = 15.0
 """A server counts as absent if it has written no checkpoint for this long."""
-RETRY = 0.2
+RETRY_DELAY_SECONDS = 0.2
 _ENTRY_OVERHEAD_BYTES: Final = 1000
 """Bytes that each entry counts in addition to its own, which limits the number of keys."""
 
 # ---- Positions in the log, and how much of it may be deleted.
 
 
-class LogPlace(msgspec.Struct, frozen=True, order=True, array_like=True):
+class LogPosition(msgspec.Struct, frozen=True, order=True, array_like=True):
     """The position after the entry `number`. `size` counts the bytes of all entries up to there."""
 
     number: int
     size: int
 
-    def after(self, entry: bytes) -> LogPlace:
+    def after(self, entry: bytes) -> LogPosition:
         """Return the position after the next entry."""
-        return LogPlace(self.number + 1, self.size + len(entry) + _ENTRY_OVERHEAD_BYTES)
+        return LogPosition(self.number + 1, self.size + len(entry) + _ENTRY_OVERHEAD_BYTES)
 
 
-START: Final = LogPlace(0, 0)
+START_POSITION: Final = LogPosition(0, 0)
 
 
-def needless(
-    head: LogPlace,
-    tail: LogPlace,
-    checkpoints: Mapping[str, LogPlace],
+def find_trim_position(
+    head: LogPosition,
+    tail: LogPosition,
+    checkpoints: Mapping[str, LogPosition],
     members: Collection[str],
     present: Collection[str],
-) -> LogPlace:
+) -> LogPosition:
     """Return the position up to which entries may be deleted.
 
     Two members must have applied an entry, unless there is only one member. An entry is also kept for every `present`
     server, and for an absent member until that member is `MAX_BYTES_FOR_ABSENT_SERVER` behind."""
-    safe = min(sorted((checkpoints.get(name, START) for name in members), reverse=True)[:2])
+    safe = min(sorted((checkpoints.get(name, START_POSITION) for name in members), reverse=True)[:2])
     awaited = [
         checkpoint
         for name, checkpoint in checkpoints.items()
-        if name in present or (name in members and tail <= checkpoint and head.size - checkpoint.size <= KEPT)
+        if name in present
+        or (name in members and tail <= checkpoint and head.size - checkpoint.size <= MAX_BYTES_FOR_ABSENT_SERVER)
     ]
     return max(tail, min([safe, *awaited]))
 
@@ -87,7 +88,7 @@ def needless(
 # ---- The log in the store.
 
 _encode: Final = msgspec.msgpack.Encoder().encode
-_decode: Final = msgspec.msgpack.Decoder(LogPlace).decode
+_decode: Final = msgspec.msgpack.Decoder(LogPosition).decode
 
 
 class HistoryLog:
@@ -95,16 +96,16 @@ class HistoryLog:
 
     def __init__(self, store: Store, era: str) -> None:
         self._store = store
-        root = f"{PREFIX}{quote(era, safe='')}/"
+        root = f"{KEY_PREFIX}{quote(era, safe='')}/"
         self._entry_prefix, self._position_prefix = f"{root}log/", f"{root}at/"
         self._head_key, self._tail_key, self._checkpoint_prefix = (
             self._position_prefix + name for name in ("head", "tail", "server/")
         )
         self._origin_key = f"{self._position_prefix}origin"
         self.era = era
-        self.loaded = False
-        self.head = self.tail = self.origin = START
-        self.marks: dict[str, LogPlace] = {}
+        self.is_loaded = False
+        self.head = self.tail = self.origin = START_POSITION
+        self.checkpoints: dict[str, LogPosition] = {}
         self._revisions: dict[str, int] = {}
         self._checkpoint_times: dict[str, float] = {}
         self._appended: tuple[int, bytes] | None = None
@@ -112,19 +113,19 @@ class HistoryLog:
         self._changed = asyncio.Event()
 
     @property
-    def full(self) -> bool:
-        return self.head.size - self.tail.size >= LONGEST
+    def is_full(self) -> bool:
+        return self.head.size - self.tail.size >= MAX_LOG_BYTES
 
-    def may_pass(self, position: LogPlace) -> bool:
+    def may_contain(self, position: LogPosition) -> bool:
         """Return whether a position can belong to this log, judging by the log's head."""
         return position.number < self.head.number or position == self.head
 
-    async def until(self, condition: Callable[[], bool]) -> None:
+    async def wait_until(self, condition: Callable[[], bool]) -> None:
         """Wait for a condition, which is checked whenever a position changes, and after `notify_waiters`."""
         while not condition():
             await self._changed.wait()
 
-    def announce(self) -> None:
+    def notify_waiters(self) -> None:
         self._changed.set()
         self._changed.clear()
 
@@ -135,10 +136,10 @@ class HistoryLog:
                 async for events in self._store.watch(self._position_prefix, await self.load()):
                     for event in events:
                         self._apply_change(event)
-                    self.announce()
+                    self.notify_waiters()
             except StoreError as error:  # the mirror reports the store's faults
                 log.debug("can't watch the history's log, trying again: %s", error)
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(RETRY_DELAY_SECONDS)
 
     async def load(self) -> int:
         """Read the positions, and return the store's revision."""
@@ -146,19 +147,19 @@ class HistoryLog:
         for entry in page.entries:
             self._apply_change(entry)
         for key in self._revisions.keys() - {entry.key for entry in page.entries}:
-            self._apply_change(Event(key, None, page.revision))
-        self.loaded = True
-        self.announce()
+            self._apply_change(StoreEvent(key, None, page.revision))
+        self.is_loaded = True
+        self.notify_waiters()
         return page.revision
 
-    def _apply_change(self, change: Entry | Event) -> None:
+    def _apply_change(self, change: StoreEntry | StoreEvent) -> None:
         # A change can arrive from an own commit, from `load` and from the watch, in any order.
         if change.revision <= self._revisions.get(change.key, 0):
             return
         self._revisions[change.key] = change.revision
         name = change.key.removeprefix(self._checkpoint_prefix)
         if change.value is None:
-            self.marks.pop(name, None)
+            self.checkpoints.pop(name, None)
         elif change.key == self._head_key:
             self.head = _decode(change.value)
         elif change.key == self._tail_key:
@@ -166,28 +167,28 @@ class HistoryLog:
         elif change.key == self._origin_key:
             self.origin = _decode(change.value)
         elif change.key.startswith(self._checkpoint_prefix):
-            self.marks[name], self._checkpoint_times[name] = _decode(change.value), time.monotonic()
+            self.checkpoints[name], self._checkpoint_times[name] = _decode(change.value), time.monotonic()
 
     async def read(self, after: int) -> list[tuple[int, bytes]]:
         """Return the first entries that are left after this number, with their numbers."""
         if self._appended is not None and self._appended[0] == after + 1 == self.head.number:
             return [self._appended]
-        page = await self._store.list(self._entry_prefix, after=self._key(after), limit=PAGE)
+        page = await self._store.list(self._entry_prefix, after=self._key(after), limit=ENTRIES_PER_PAGE)
         return [(int(entry.key.removeprefix(self._entry_prefix)), entry.value) for entry in page.entries]
 
-    async def entry(self, number: int) -> bytes | None:
+    async def read_entry(self, number: int) -> bytes | None:
         """Return an entry, unless it has been deleted."""
         found = await self._store.get(self._key(number))
         return None if found is None else found.value
 
-    async def restart(self, after: int) -> LogPlace:
+    async def restart(self, after: int) -> LogPosition:
         """Drop all entries, and return a new head that is beyond them and beyond the number `after`. No file has that
         position yet, so all servers will copy the first file that is set to it."""
         dropped = range(self.tail.number + 1, self.head.number + 1)
-        position = LogPlace(max(after, self.head.number) + 1, self.head.size)
+        position = LogPosition(max(after, self.head.number) + 1, self.head.size)
         positions = [Put(key, _encode(position)) for key in (self._head_key, self._tail_key, self._origin_key)]
         await self._store.commit([self._guard(self._head_key)], positions)
-        for batch in batches(Delete(self._key(number)) for number in dropped):
+        for batch in split_into_commits(Delete(self._key(number)) for number in dropped):
             await self._store.commit([], batch)
         await self.load()
         return position
@@ -204,22 +205,22 @@ class HistoryLog:
             while True:
                 try:
                     revision = await self._store.commit([guard], [head, Put(self._key(position.number), entry)])
-                except (OutcomeUnknown, Unavailable) as error:
+                except (OutcomeUnknownError, StoreUnavailableError) as error:
                     log.debug("can't add to the history's log, trying again: %s", error)
-                    outcome_unknown |= isinstance(error, OutcomeUnknown)
-                    await asyncio.sleep(RETRY)
-                except Conflict:
+                    outcome_unknown |= isinstance(error, OutcomeUnknownError)
+                    await asyncio.sleep(RETRY_DELAY_SECONDS)
+                except StoreConflictError:
                     break
                 else:
                     self._appended = position.number, entry
-                    self._apply_change(Event(head.key, head.value, revision))
-                    self.announce()
+                    self._apply_change(StoreEvent(head.key, head.value, revision))
+                    self.notify_waiters()
                     return position.number
-            await self.until(lambda old=guard: self._guard(self._head_key) != old)
+            await self.wait_until(lambda old=guard: self._guard(self._head_key) != old)
             if outcome_unknown:
                 return position.number
 
-    async def mark(self, name: str, position: LogPlace | None) -> None:
+    async def write_checkpoint(self, name: str, position: LogPosition | None) -> None:
         """Publish the position of a server's file. None means that the server needs no entries."""
         key = self._checkpoint_prefix + name
         await self._store.commit([], [Delete(key) if position is None else Put(key, _encode(position))])
@@ -227,19 +228,21 @@ class HistoryLog:
     async def trim(self, members: Collection[str]) -> None:
         """Delete the entries that no server needs."""
         now = time.monotonic()
-        present = [name for name, written_at in self._checkpoint_times.items() if now - written_at < AWAY]
-        goal = needless(self.head, self.tail, self.marks, members, present)
+        present = [
+            name for name, written_at in self._checkpoint_times.items() if now - written_at < ABSENT_AFTER_SECONDS
+        ]
+        goal = find_trim_position(self.head, self.tail, self.checkpoints, members, present)
         while self.tail.number < goal.number:
             # The guard and the new tail take two of the commit's parts.
             last = min(goal.number, self.tail.number + self._store.max_parts - 2)
-            tail = Put(self._tail_key, _encode(goal if last == goal.number else LogPlace(last, self.tail.size)))
+            tail = Put(self._tail_key, _encode(goal if last == goal.number else LogPosition(last, self.tail.size)))
             deletes = [Delete(self._key(number)) for number in range(self.tail.number + 1, last + 1)]
             try:
                 revision = await self._store.commit([self._guard(self._tail_key)], [tail, *deletes])
-            except Conflict:
+            except StoreConflictError:
                 return  # another server is trimming
-            self._apply_change(Event(tail.key, tail.value, revision))
-            self.announce()
+            self._apply_change(StoreEvent(tail.key, tail.value, revision))
+            self.notify_waiters()
 
     def _guard(self, key: str) -> Guard:
         return Guard(key, self._revisions.get(key, 0))
@@ -250,6 +253,6 @@ class HistoryLog:
 
 async def delete_logs(store: Store) -> None:
     """Delete the logs of all eras. Raises StoreError."""
-    while entries := (await store.list(PREFIX, limit=PAGE)).entries:
-        for batch in batches(Delete(entry.key) for entry in entries):
+    while entries := (await store.list(KEY_PREFIX, limit=ENTRIES_PER_PAGE)).entries:
+        for batch in split_into_commits(Delete(entry.key) for entry in entries):
             await store.commit([], batch)

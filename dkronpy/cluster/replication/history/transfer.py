@@ -13,8 +13,8 @@ from typing import Any, BinaryIO, Final, TypeVar
 import msgspec
 from aiohttp import ClientError
 
-from dkronpy.cluster.replication.history.file import ReplicaFile
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, one_by_one
+from dkronpy.cluster.replication.history.replica_file import ReplicaFile
+from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider, RpcChannel, message_stream
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.cluster.rpc.tls import Handler
@@ -23,8 +23,8 @@ from dkronpy.storage.history.contract import HistoryError
 log = logging.getLogger(__name__)
 
 PATH: Final = "/lanes/history"
-PIECE = 1 << 20
-SILENCE = 30.0
+CHUNK_BYTES = 1 << 20
+IDLE_TIMEOUT_SECONDS = 30.0
 _CONNECT_TIMEOUT_SECONDS: Final = 5.0
 _MAX_CHUNKS_IN_FLIGHT: Final = 4
 _CHUNKS_PER_FLUSH: Final = 32
@@ -34,7 +34,7 @@ _MIN_FREE_BYTES: Final = 16 << 20
 # ---- The messages. The receiver sends `FileRequest`, and a `ChunkAck` for each chunk that follows `FileOffer`.
 
 
-class FileWanted(msgspec.Struct, frozen=True, tag="wanted"):
+class FileRequest(msgspec.Struct, frozen=True, tag="wanted"):
     """Requests a file that follows the replication log named `era`, and has at least the entries up to `number`."""
 
     era: str
@@ -45,11 +45,11 @@ class FileOffer(msgspec.Struct, frozen=True, tag="offer"):
     size: int
 
 
-class FilePiece(msgspec.Struct, frozen=True, tag="piece"):
+class FileChunk(msgspec.Struct, frozen=True, tag="piece"):
     data: bytes
 
 
-class PieceStored(msgspec.Struct, frozen=True, tag="stored"):
+class ChunkAck(msgspec.Struct, frozen=True, tag="stored"):
     pass
 
 
@@ -57,21 +57,21 @@ class FileRefused(msgspec.Struct, frozen=True, tag="refused"):
     reason: str
 
 
-_ENDPOINT: Final = RpcEndpoint(PATH, FileWanted | PieceStored, FileOffer | FilePiece | FileRefused)
+_ENDPOINT: Final = RpcEndpoint(PATH, FileRequest | ChunkAck, FileOffer | FileChunk | FileRefused)
 M = TypeVar("M")
 
 
 class _Transfer:
     """A channel whose messages are read one by one."""
 
-    def __init__(self, channel: Channel[Any], messages: AsyncGenerator[Any]) -> None:
+    def __init__(self, channel: RpcChannel[Any], messages: AsyncGenerator[Any]) -> None:
         self.peer = channel.peer
         self.send = channel.send
         self._messages = messages
 
     async def expect(self, kind: type[M]) -> M:
         """Return the next message. Raises ChannelError, TimeoutError."""
-        async with asyncio.timeout(SILENCE):
+        async with asyncio.timeout(IDLE_TIMEOUT_SECONDS):
             message = await anext(self._messages)
         if isinstance(message, kind):
             return message
@@ -81,57 +81,63 @@ class _Transfer:
 # ---- The sender.
 
 
-def handler(file: ReplicaFile, name: str, keys: Keys) -> Handler:
+def handler(file: ReplicaFile, name: str, keys: KeyProvider) -> Handler:
     """Return the handler of `PATH`. It sends the file to servers that ask for it."""
 
-    async def serve(channel: Channel[Any]) -> None:
-        async with one_by_one(channel) as messages:
+    async def serve(channel: RpcChannel[Any]) -> None:
+        async with message_stream(channel) as messages:
             transfer = _Transfer(channel, messages)
             try:
-                with file.noting_damage():
+                with file.recording_damage():
                     await _send(transfer, file)
             except HistoryError as error:
                 transfer.send(FileRefused(str(error)))
                 while True:  # Closing would drop the queued refusal, so wait until the receiver hangs up.
-                    await transfer.expect(PieceStored)
+                    await transfer.expect(ChunkAck)
 
     return _ENDPOINT.channel_handler(name, keys, serve)
 
 
 async def _send(transfer: _Transfer, file: ReplicaFile) -> None:
-    request = await transfer.expect(FileWanted)
-    if file.damage or file.diverged:
+    request = await transfer.expect(FileRequest)
+    if file.damage or file.has_diverged:
         raise HistoryError("its file is damaged" if file.damage else "its file does not fit the log")
-    async with file.frozen() as frozen:
-        if frozen.state is None or frozen.state.era != request.era or frozen.state.place.number < request.number:
+    async with file.freeze() as frozen:
+        if frozen.state is None or frozen.state.era != request.era or frozen.state.position.number < request.number:
             raise HistoryError("it lacks the cluster's history, too")
         transfer.send(FileOffer(frozen.size))
-        starts = range(0, frozen.size, PIECE)
+        starts = range(0, frozen.size, CHUNK_BYTES)
         for number, start in enumerate(starts):
             if number >= _MAX_CHUNKS_IN_FLIGHT:
-                await transfer.expect(PieceStored)
-            transfer.send(FilePiece(await frozen.read(start, min(PIECE, frozen.size - start))))
+                await transfer.expect(ChunkAck)
+            transfer.send(FileChunk(await frozen.read(start, min(CHUNK_BYTES, frozen.size - start))))
     for _ in starts[:_MAX_CHUNKS_IN_FLIGHT]:
-        await transfer.expect(PieceStored)
+        await transfer.expect(ChunkAck)
     log.info("%s has copied the history from this server", transfer.peer)
 
 
 # ---- The receiver.
 
-Progress = Callable[[int, int], None]
+ProgressCallback = Callable[[int, int], None]
 """A callback that gets the number of received bytes and the size of the file."""
-Fetch = Callable[[str, FileWanted, Path, Progress], Awaitable[None]]
+FetchFile = Callable[[str, FileRequest, Path, ProgressCallback], Awaitable[None]]
 """The function `fetch` with its first three arguments bound."""
 
 
 async def fetch(
-    dialer: Dialer, name: str, keys: Keys, address: str, request: FileWanted, path: Path, progress: Progress
+    dialer: Dialer,
+    name: str,
+    keys: KeyProvider,
+    address: str,
+    request: FileRequest,
+    path: Path,
+    progress: ProgressCallback,
 ) -> None:
     """Copy the file of the server at `address` to `path`, durably. A HistoryError may leave a partial file behind."""
     try:
         async with (
             _ENDPOINT.connect(dialer, name, keys, address, timeout_seconds=_CONNECT_TIMEOUT_SECONDS) as channel,
-            one_by_one(channel) as messages,
+            message_stream(channel) as messages,
         ):
             channel.send(request)
             await _receive(_Transfer(channel, messages), path, progress)
@@ -141,7 +147,7 @@ async def fetch(
         raise HistoryError(str(error)) from error
 
 
-async def _receive(transfer: _Transfer, path: Path, progress: Progress) -> None:
+async def _receive(transfer: _Transfer, path: Path, progress: ProgressCallback) -> None:
     size = (await transfer.expect(FileOffer)).size
     if (missing_bytes := size + _MIN_FREE_BYTES - shutil.disk_usage(path.parent).free) > 0:
         raise HistoryError(f"its {megabytes(size)} MB don't fit: free {megabytes(missing_bytes)} MB in {path.parent}")
@@ -149,10 +155,10 @@ async def _receive(transfer: _Transfer, path: Path, progress: Progress) -> None:
         received = chunks = 0
         while received < size:
             progress(received, size)
-            data = (await transfer.expect(FilePiece)).data
+            data = (await transfer.expect(FileChunk)).data
             if not data:
                 raise HistoryError("its file is shorter than it should be")
-            transfer.send(PieceStored())
+            transfer.send(ChunkAck())
             received, chunks = received + len(data), chunks + 1
             await asyncio.to_thread(_write, copy, data, flush=received >= size or not chunks % _CHUNKS_PER_FLUSH)
 

@@ -8,16 +8,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.cluster.replication.history.entries import PART_BYTES, BatchPart, encode, packed, parts_of
-from dkronpy.cluster.replication.history.file import Result
+from dkronpy.cluster.replication.history.entries import MAX_PART_BYTES, BatchPart, encode, encode_change, split_batch
 from dkronpy.cluster.replication.history.follower import LogFollower
+from dkronpy.cluster.replication.history.replica_file import ChangeResult
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
-from dkronpy.storage.history.contract import HistoryError, HistoryFull
-from dkronpy.storage.store.contract import StoreError, StoreFull
+from dkronpy.storage.history.contract import HistoryError, HistoryFullError
+from dkronpy.storage.store.contract import StoreError, StoreFullError
 
-PATIENCE = 10.0
+WRITE_TIMEOUT_SECONDS = 10.0
 """How long an entry may take to reach both the store and this server's file."""
-GATHER = 0.025
+BATCH_DELAY_SECONDS = 0.025
 """The pause after a small batch with several runs. More runs are likely to follow, and each batch costs every server
 two disk flushes."""
 _SMALL_BATCH_BYTES: Final = 32_768
@@ -32,7 +32,7 @@ class _PendingChange:
     future: asyncio.Future[int | None]
 
 
-class LogWriter:
+class HistoryLogWriter:
     def __init__(self, follower: LogFollower, name: str) -> None:
         self._follower = follower
         self._log = follower.log
@@ -49,7 +49,7 @@ class LogWriter:
             raise HistoryError("the history no longer takes writes")
         future: asyncio.Future[int | None] = asyncio.get_running_loop().create_future()
         runs = len(change.executions) if isinstance(change, WriteRuns) else 0
-        self._pending.append(_PendingChange(packed(change), runs, future))
+        self._pending.append(_PendingChange(encode_change(change), runs, future))
         self._wake.set()
         return await future
 
@@ -77,7 +77,7 @@ class LogWriter:
                     sum(pending.runs for pending in batch) > 1
                     and sum(len(pending.data) for pending in batch) < _SMALL_BATCH_BYTES
                 ):
-                    await asyncio.sleep(GATHER)
+                    await asyncio.sleep(BATCH_DELAY_SECONDS)
 
     def _next_batch(self) -> list[_PendingChange]:
         """Return the first changes without a result: one, and as many more as fit into an entry."""
@@ -85,7 +85,7 @@ class LogWriter:
         size = 0
         for pending in self._pending:
             size += len(pending.data)
-            if batch and size > PART_BYTES:
+            if batch and size > MAX_PART_BYTES:
                 break
             batch.append(pending)
         return batch
@@ -94,35 +94,35 @@ class LogWriter:
         while self._pending:
             _resolve(self._pending.popleft().future, error)
 
-    async def _write_batch(self, changes: Sequence[bytes]) -> Sequence[Result]:
-        results: Sequence[Result] = ()
-        for part in parts_of(self._name, changes):
+    async def _write_batch(self, changes: Sequence[bytes]) -> Sequence[ChangeResult]:
+        results: Sequence[ChangeResult] = ()
+        for part in split_batch(self._name, changes):
             try:
-                async with asyncio.timeout(PATIENCE):
+                async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
                     results = await self._write_part(part)
             except TimeoutError:
                 raise HistoryError(self._explain_timeout()) from None
             except StoreError as error:
-                kind = HistoryFull if isinstance(error, StoreFull) else HistoryError
+                kind = HistoryFullError if isinstance(error, StoreFullError) else HistoryError
                 raise kind(f"can't write to the history's log: {error}") from error
         if len(results) != len(changes):
             raise HistoryError(f"two servers named {self._name} write to the history: stop one of them")
         return results
 
-    async def _write_part(self, part: BatchPart) -> Sequence[Result]:
+    async def _write_part(self, part: BatchPart) -> Sequence[ChangeResult]:
         entry = encode(part)
         while True:
-            await self._log.until(lambda: self._follower.settled and not self._log.full)
-            self._follower.check()  # repeated writes would only fill the log
-            await self._follower.reach(await self._log.append(entry))
+            await self._log.wait_until(lambda: self._follower.is_state_known and not self._log.is_full)
+            self._follower.raise_if_failing()  # repeated writes would only fill the log
+            await self._follower.wait_for_entry(await self._log.append(entry))
             # If the store's response was lost, another server's entry may have taken the number. Then try again.
-            own = self._follower.own
+            own = self._follower.last_own_part
             if own is not None and (own.part.batch, own.part.index) == (part.batch, part.index):
                 return own.results
 
     def _explain_timeout(self) -> str:
-        if not self._log.full:
-            return f"the store has not taken a write to the history within {PATIENCE:g} s"
+        if not self._log.is_full:
+            return f"the store has not taken a write to the history within {WRITE_TIMEOUT_SECONDS:g} s"
         return "the history's log is full, because other servers don't keep up: see their /health"
 
 

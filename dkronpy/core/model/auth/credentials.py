@@ -16,11 +16,11 @@ from typing import Final, Self
 import msgspec
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.values.environment import options_with_secrets, secrets_in
+from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import DAY, TimeNs
 
 
-class Via(StrEnum):
+class AuthMethod(StrEnum):
     """The way in which a server has identified a caller."""
 
     NOTHING = "nothing"
@@ -36,7 +36,7 @@ class Via(StrEnum):
 
 # ---- Tokens that administrators make. The store has only their digests.
 
-PREFIX: Final = "dkron_"
+TOKEN_PREFIX: Final = "dkron_"
 """The prefix lets users and secret scanners recognise a token."""
 
 
@@ -56,21 +56,21 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     used_from: str = ""
     """The address from which it was last used."""
 
-    def has(self, role: str) -> bool:
+    def has_role(self, role: str) -> bool:
         return role in self.roles and not self.revoked
 
-    def expired(self, now: TimeNs) -> bool:
+    def is_expired(self, now: TimeNs) -> bool:
         return 0 < self.expires <= now
 
     def was_valid(self, at: TimeNs) -> bool:
-        return self.since <= at and not self.expired(at) and not 0 < self.revoked < at
+        return self.since <= at and not self.is_expired(at) and not 0 < self.revoked < at
 
 
-def new_token() -> str:
-    return PREFIX + secrets.token_urlsafe(32)
+def generate_token() -> str:
+    return TOKEN_PREFIX + secrets.token_urlsafe(32)
 
 
-def digest_of(token: str) -> str:
+def hash_token(token: str) -> str:
     """Return the digest that is stored in place of a token or a session cookie."""
     return hashlib.sha256(token.encode("utf-8", "surrogateescape")).hexdigest()
 
@@ -97,23 +97,23 @@ class WebSession(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     used_from: str = ""
 
     @property
-    def person(self) -> str:
-        return person_key(self.issuer, self.subject)
+    def user_key(self) -> str:
+        return make_user_key(self.issuer, self.subject)
 
 
 # ---- Users who have a session or links.
 
-ABSENT_DAYS: Final = 30
+MAX_ABSENCE_DAYS: Final = 30
 """How long a user's links keep working after a sign-in, if the identity provider can't be asked about the user."""
 
 
-def person_key(issuer: str, subject: str) -> str:
+def make_user_key(issuer: str, subject: str) -> str:
     """Return the key of a user's record. For a user named by a proxy, the issuer is empty and the subject is the
     name."""
-    return digest_of(f"{issuer}\n{subject}")[:32]
+    return hash_token(f"{issuer}\n{subject}")[:32]
 
 
-class PersonRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class UserRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A user's name and groups, as the identity provider or the proxy last stated them at the time `confirmed`."""
 
     id: str
@@ -131,18 +131,18 @@ class PersonRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def key(self) -> str:
         return self.id.partition(".")[0]
 
-    def absence(self, now: TimeNs) -> str:
+    def inactive_reason(self, now: TimeNs) -> str:
         """Return why the user no longer counts as active, or an empty string if the user does."""
         if self.refused:
             return f"the identity provider no longer confirms {self.name}"
-        if not self.sealed and now - self.confirmed >= ABSENT_DAYS * DAY:
-            return f"{self.name} has not signed in for {ABSENT_DAYS} days"
+        if not self.sealed and now - self.confirmed >= MAX_ABSENCE_DAYS * DAY:
+            return f"{self.name} has not signed in for {MAX_ABSENCE_DAYS} days"
         return ""
 
 
 # ---- Signed links. Anyone who has a link can run one job with it, without a token, as long as its owner may.
 
-SIGNATURE: Final = 20
+SIGNATURE_BYTES: Final = 20
 """A signature is the first 160 bits of an HMAC-SHA256."""
 
 
@@ -156,7 +156,7 @@ class LinkSecret(msgspec.Struct, frozen=True, gc=False):
 class LinkOwner(msgspec.Struct, frozen=True, gc=False):
     """The token or user whose permissions a link uses. `id` is the token's digest or `UserRecord.id`."""
 
-    via: Via
+    via: AuthMethod
     id: str
 
 
@@ -184,26 +184,26 @@ class Link(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether a standby cluster copied the link from the active one, whose tokens and users it may not know."""
 
     @property
-    def maker(self) -> str:
+    def creator(self) -> str:
         return self.taken_from or self.by
 
-    def fault(self, now: TimeNs) -> str | None:
+    def unusable_reason(self, now: TimeNs) -> str | None:
         """Return why the link can no longer be used, whoever owns it; None if it can."""
         if now >= self.expires:
             return "the link has expired"
         return "the link can only be used once, and has been used" if self.once and self.uses else None
 
 
-def signature(secret: LinkSecret, job: str, id: str, link: Link) -> str:
+def sign_link(secret: LinkSecret, job: str, id: str, link: Link) -> str:
     """Return the link's signature as text for a URL. It covers the job, the id, the times of validity and `once`."""
     return _sign(secret, "dkron link", job, id, link.since, link.expires, link.once)
 
 
-def is_signed(secret: LinkSecret, job: str, id: str, link: Link, signed: str) -> bool:
-    return _equals_in_constant_time(signature(secret, job, id, link), signed)
+def has_valid_signature(secret: LinkSecret, job: str, id: str, link: Link, signed: str) -> bool:
+    return _equals_in_constant_time(sign_link(secret, job, id, link), signed)
 
 
-class TakeLink(msgspec.Struct, frozen=True, gc=False):
+class AcknowledgeLink(msgspec.Struct, frozen=True, gc=False):
     """A link in a message that lets the readers of a channel acknowledge the job's outage that began at `since`. It is
     valid through `last_day`, which is counted in days from 1970."""
 
@@ -212,19 +212,19 @@ class TakeLink(msgspec.Struct, frozen=True, gc=False):
     last_day: int
     channel: str
 
-    def token(self, secret: LinkSecret) -> str:
+    def to_token(self, secret: LinkSecret) -> str:
         """Return the text that stands for the link in a URL, after the job's name."""
         signed = _sign(secret, "dkron take", self.job, self.since, self.last_day, self.channel)
         return f"{self.since:x}.{self.last_day:x}.{self.channel}.{signed}"
 
     @classmethod
-    def verified(cls, secret: LinkSecret, job: str, token: str) -> Self | None:
+    def from_token(cls, secret: LinkSecret, job: str, token: str) -> Self | None:
         """Return the link that a token stands for; None if its signature is wrong."""
         parts = _ACKNOWLEDGE_TOKEN_PATTERN.fullmatch(token)
         if parts is None or not job.isprintable():
             return None
         link = cls(job, int(parts[1], 16), int(parts[2], 16), parts[3])
-        return link if _equals_in_constant_time(link.token(secret), token) else None
+        return link if _equals_in_constant_time(link.to_token(secret), token) else None
 
 
 _ACKNOWLEDGE_TOKEN_PATTERN: Final = re.compile(r"([0-9a-f]{1,16})\.([0-9a-f]{1,8})\.([\w-]*)\.[\w-]+")
@@ -232,7 +232,7 @@ _ACKNOWLEDGE_TOKEN_PATTERN: Final = re.compile(r"([0-9a-f]{1,16})\.([0-9a-f]{1,8
 
 def _sign(secret: LinkSecret, *fields: object) -> str:
     digest = hmac.digest(bytes.fromhex(secret.key), msgspec.json.encode(fields), "sha256")
-    return base64.urlsafe_b64encode(digest[:SIGNATURE]).rstrip(b"=").decode()
+    return base64.urlsafe_b64encode(digest[:SIGNATURE_BYTES]).rstrip(b"=").decode()
 
 
 def _equals_in_constant_time(expected: str, given: str) -> bool:
@@ -251,7 +251,7 @@ class SecretRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
 
 
-def used_by(job: Job) -> list[tuple[str, str]]:
+def find_job_secrets(job: Job) -> list[tuple[str, str]]:
     """Return the secrets that a job needs, as (field, name)."""
     options = options_with_secrets(job.executor, job.executor_config)
     texts = [(f"executor_config.{option}", text) for option, text in options.items()]
@@ -259,15 +259,15 @@ def used_by(job: Job) -> list[tuple[str, str]]:
         texts += [(f"schedules.{index}.env.{variable}", value) for variable, value in entry.env.items()]
     for index, parameter in enumerate(job.parameters):
         texts.append((f"parameters.{index}.default", parameter.default or ""))
-    return [(field, name) for field, text in texts for name in secrets_in(text)]
+    return [(field, name) for field, text in texts for name in find_secret_names(text)]
 
 
-def unusable(env: Mapping[str, str], usable: Container[str]) -> list[tuple[str, str]]:
+def find_unusable_secrets(env: Mapping[str, str], usable: Container[str]) -> list[tuple[str, str]]:
     """Return (field, message) for each secret that a trigger's variables name but that is not in `usable`."""
-    references = ((variable, name) for variable, value in env.items() for name in secrets_in(value))
-    return [(f"env.{variable}", no_secret(name)) for variable, name in references if name not in usable]
+    references = ((variable, name) for variable, value in env.items() for name in find_secret_names(value))
+    return [(f"env.{variable}", unknown_secret_message(name)) for variable, name in references if name not in usable]
 
 
-def no_secret(name: str) -> str:
+def unknown_secret_message(name: str) -> str:
     # The message is also used for a secret that the caller may not use, so it does not reveal which secrets exist.
     return f"there is no secret {name[:80]!r}: dkron secret set {name[:80]} creates it"

@@ -14,18 +14,18 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from dkronpy.core.model.job import Job, ScheduleEntry
-from dkronpy.core.model.nodes.member import value_of
+from dkronpy.core.model.nodes.member import strip_tag_count
 from dkronpy.core.options import executors
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.document import READ_ONLY, Document
-from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, Key, List, Name, Text, Texts
+from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, List, MapKey, Name, Text, TextMap
 
 # ---- Who may do what. `Access.allows` is the only place that decides it.
 
 
-class Need(StrEnum):
+class Permission(StrEnum):
     """The permission that a request needs. `view`, `output`, `run` and `edit` apply to the job that the request names,
     or else to at least one job."""
 
@@ -46,13 +46,13 @@ class Need(StrEnum):
     ADMIN = "admin"
 
 
-OF_JOB: Final = (Need.VIEW, Need.OUTPUT, Need.RUN, Need.EDIT)
-OF_ALL: Final = (Need.VIEW_ALL, Need.EDIT_ALL, Need.ADMIN)
+JOB_PERMISSIONS: Final = (Permission.VIEW, Permission.OUTPUT, Permission.RUN, Permission.EDIT)
+GLOBAL_PERMISSIONS: Final = (Permission.VIEW_ALL, Permission.EDIT_ALL, Permission.ADMIN)
 """The permissions that only a role for all jobs can grant."""
-_UNRESTRICTED: Final = frozenset({Need.NOTHING, Need.SIGN_IN})
+_UNRESTRICTED: Final = frozenset({Permission.NOTHING, Permission.SIGN_IN})
 
 
-class Level(StrEnum):
+class RoleLevel(StrEnum):
     """What a role allows. Each level includes those before it."""
 
     VIEWER = "viewer"
@@ -65,18 +65,18 @@ class Level(StrEnum):
     """Manage the cluster, its roles and tokens."""
 
 
-_LEVELS: Final = tuple(Level)
+_LEVELS: Final = tuple(RoleLevel)
 _MIN_LEVELS: Final = {
-    Need.VIEW: Level.VIEWER,
-    Need.OUTPUT: Level.VIEWER,
-    Need.RUN: Level.RUNNER,
-    Need.EDIT: Level.EDITOR,
-    Need.VIEW_ALL: Level.VIEWER,
-    Need.EDIT_ALL: Level.EDITOR,
-    Need.ADMIN: Level.ADMIN,
+    Permission.VIEW: RoleLevel.VIEWER,
+    Permission.OUTPUT: RoleLevel.VIEWER,
+    Permission.RUN: RoleLevel.RUNNER,
+    Permission.EDIT: RoleLevel.EDITOR,
+    Permission.VIEW_ALL: RoleLevel.VIEWER,
+    Permission.EDIT_ALL: RoleLevel.EDITOR,
+    Permission.ADMIN: RoleLevel.ADMIN,
 }
 
-Patterns = Annotated[List[Key], Field(max_length=MAX_ENTRIES)]
+Patterns = Annotated[List[MapKey], Field(max_length=MAX_MAP_ENTRIES)]
 """Texts in which `*` stands for any characters, and `?` for one."""
 
 
@@ -84,13 +84,13 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     """What its holders may do, and with which jobs. A job must meet every condition that is given."""
 
     name: Name
-    level: Annotated[Level, CHOICE]
+    level: Annotated[RoleLevel, CHOICE]
     description: Text = ""
     jobs: Patterns = ()
     """Names of jobs, such as `team-a-*`. Secrets, channels and concurrency groups with these names belong to the
     role's team, too."""
     owners: Patterns = ()
-    metadata: Texts = {}
+    metadata: TextMap = {}
     """Patterns for values in the jobs' metadata."""
     output: bool | None = None
     """Whether the role shows the output of runs. By default, all levels but `viewer` do."""
@@ -99,7 +99,7 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     users: Patterns = ()
     """The users as which the jobs of an editor may run; none means any. `USER:GROUP` also allows another group than the
     user's own."""
-    tags: Texts = {}
+    tags: TextMap = {}
     """Tags that the jobs of an editor must have, so that they only run on certain nodes. A role for some jobs
     only shows these nodes, and the servers."""
     channels: Patterns = ()
@@ -113,36 +113,36 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     by: Annotated[str, READ_ONLY] = ""
 
     @property
-    def for_all(self) -> bool:
+    def covers_all_jobs(self) -> bool:
         """Whether the role covers every job."""
         return not (self.jobs or self.owners or self.metadata)
 
     @property
-    def claims(self) -> list[str]:
+    def team_patterns(self) -> list[str]:
         """The patterns of the names that belong to the role's team. A pattern that matches every name is left out."""
         return [pattern for pattern in self.jobs if pattern.strip("*")]
 
     def covers(self, name: str, job: Job | None) -> bool:
         """Whether the role covers the job of that name. Of a deleted job, only the name is known."""
-        if self.jobs and not fits(name, self.jobs):
+        if self.jobs and not matches_any(name, self.jobs):
             return False
         if not (self.owners or self.metadata):
             return True
         return (
             job is not None
-            and (not self.owners or fits(job.owner, self.owners))
-            and all(fits(job.metadata.get(key, ""), (value,)) for key, value in self.metadata.items())
+            and (not self.owners or matches_any(job.owner, self.owners))
+            and all(matches_any(job.metadata.get(key, ""), (value,)) for key, value in self.metadata.items())
         )
 
-    def grants(self, permission: Need) -> bool:
+    def grants(self, permission: Permission) -> bool:
         """Whether the role grants the permission for the jobs that it covers."""
-        if permission in OF_ALL and not self.for_all:
+        if permission in GLOBAL_PERMISSIONS and not self.covers_all_jobs:
             return False
-        if permission is Need.OUTPUT and not self._shows_output:
+        if permission is Permission.OUTPUT and not self._shows_output:
             return False
-        if permission in (Need.EDIT_ALL, Need.ADMIN) and self._limits_jobs:
+        if permission in (Permission.EDIT_ALL, Permission.ADMIN) and self._limits_jobs:
             return False
-        if permission is Need.ADMIN and self.output is False:
+        if permission is Permission.ADMIN and self.output is False:
             return False
         least = _MIN_LEVELS.get(permission)
         return least is None or _LEVELS.index(self.level) >= _LEVELS.index(least)
@@ -153,10 +153,10 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def _shows_output(self) -> bool:
-        return self.level is not Level.VIEWER if self.output is None else self.output
+        return self.level is not RoleLevel.VIEWER if self.output is None else self.output
 
 
-def fits(text: str, patterns: Iterable[str]) -> bool:
+def matches_any(text: str, patterns: Iterable[str]) -> bool:
     """Whether one of the patterns describes the whole text. Only `*` and `?` have a meaning in them."""
     return _compile_patterns(tuple(patterns))(text) is not None
 
@@ -171,20 +171,22 @@ class Access:
     """The roles of somebody who is signed in. Compared by identity, so that results can be cached."""
 
     roles: tuple[Role, ...]
-    _granting_roles: Mapping[Need, tuple[Role, ...]] = field(init=False, repr=False)
+    _granting_roles: Mapping[Permission, tuple[Role, ...]] = field(init=False, repr=False)
     """For each permission, the roles that grant it for the jobs that they cover."""
-    _granted_for_all: frozenset[Need] = field(init=False, repr=False)
+    _granted_for_all: frozenset[Permission] = field(init=False, repr=False)
     """The permissions that hold for every job. This is a fast path, because each request asks several times."""
 
     def __post_init__(self) -> None:
-        granting = {permission: tuple(role for role in self.roles if role.grants(permission)) for permission in Need}
+        granting = {
+            permission: tuple(role for role in self.roles if role.grants(permission)) for permission in Permission
+        }
         everywhere = frozenset(
-            permission for permission, roles in granting.items() if any(role.for_all for role in roles)
+            permission for permission, roles in granting.items() if any(role.covers_all_jobs for role in roles)
         )
         object.__setattr__(self, "_granting_roles", granting)
         object.__setattr__(self, "_granted_for_all", everywhere)
 
-    def allows(self, permission: Need, name: str = "", job: Job | None = None) -> bool:
+    def allows(self, permission: Permission, name: str = "", job: Job | None = None) -> bool:
         """Whether a role grants the permission for the job of that name, or without a name for any job. `job` is the
         job's definition, if it exists."""
         if permission in self._granted_for_all or permission in _UNRESTRICTED:
@@ -194,16 +196,16 @@ class Access:
                 return True
         return False
 
-    def allows_all(self, permission: Need) -> bool:
+    def allows_all(self, permission: Permission) -> bool:
         """Whether a role grants the permission for every job."""
         return permission in self._granted_for_all
 
 
-BUILT_IN: Final = {level.value: Role(level.value, level) for level in Level}
+BUILT_IN_ROLES: Final = {level.value: Role(level.value, level) for level in RoleLevel}
 """The roles that always exist. They cover all jobs."""
-EVERYTHING: Final = Access((BUILT_IN[Level.ADMIN],))
-READING: Final = Access((Role("viewer", Level.VIEWER, output=True),))
-ACCESS_BY_SCOPE: Final = {"read": READING, "write": EVERYTHING}
+FULL_ACCESS: Final = Access((BUILT_IN_ROLES[RoleLevel.ADMIN],))
+READ_ACCESS: Final = Access((Role("viewer", RoleLevel.VIEWER, output=True),))
+ACCESS_BY_SCOPE: Final = {"read": READ_ACCESS, "write": FULL_ACCESS}
 """The access of the tokens in the token file, which have a scope instead of roles."""
 
 
@@ -213,21 +215,21 @@ Refusal = tuple[str, str]
 """A field of the job, and what the role allows there."""
 
 
-def refusals(access: Access, old: Job | None, new: Job) -> Sequence[Refusal]:
+def find_refusals(access: Access, old: Job | None, new: Job) -> Sequence[Refusal]:
     """Return why a caller may not write a job. The list is empty if one of their roles covers both versions of the job
     and allows what it does. `old` is None for a new job."""
-    if access.allows_all(Need.EDIT_ALL):  # by a role without any limits
+    if access.allows_all(Permission.EDIT_ALL):  # by a role without any limits
         return []
-    by_role = [_role_refusals(role, old, new) for role in access.roles if role.grants(Need.EDIT)]
+    by_role = [_role_refusals(role, old, new) for role in access.roles if role.grants(Permission.EDIT)]
     return min(by_role, key=len, default=[("", "your roles don't allow you to write jobs")])
 
 
-def env_refusals(access: Access, job: Job, env: Mapping[str, str]) -> Sequence[Refusal]:
+def find_env_refusals(access: Access, job: Job, env: Mapping[str, str]) -> Sequence[Refusal]:
     """Return the variables that somebody may not give to a run of the job. A variable such as LD_PRELOAD runs any code,
     so only those who may write the job can set more than its parameters."""
     more = {name: value for name, value in env.items() if name not in {parameter.name for parameter in job.parameters}}
     # A schedule entry can carry variables, so this asks whether the caller could write them into the job.
-    if not more or not refusals(access, job, replace(job, schedules=(ScheduleEntry("@manually", env=more),))):
+    if not more or not find_refusals(access, job, replace(job, schedules=(ScheduleEntry("@manually", env=more),))):
         return []
     message = "is not a parameter of the job: only those who may write this job can set other variables"
     return [(f"env.{name}", message) for name in more]
@@ -244,22 +246,22 @@ def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the fields by which a role does not cover a job."""
     if role.covers(job.name, job):
         return
-    if role.jobs and not fits(job.name, role.jobs):
+    if role.jobs and not matches_any(job.name, role.jobs):
         yield "name", _describe_allowed(role, role.jobs)
-    if role.owners and not fits(job.owner, role.owners):
+    if role.owners and not matches_any(job.owner, role.owners):
         yield "owner", _describe_allowed(role, role.owners)
     for key, pattern in role.metadata.items():
-        if not fits(job.metadata.get(key, ""), (pattern,)):
+        if not matches_any(job.metadata.get(key, ""), (pattern,)):
             yield f"metadata.{key}", _describe_allowed(role, (pattern,))
 
 
 def _limit_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does that a role does not allow."""
-    if role.executors and not fits(job.executor, role.executors):
+    if role.executors and not matches_any(job.executor, role.executors):
         yield "executor", _describe_allowed(role, role.executors)
     for key, pattern in role.tags.items():
         tag = job.tags.get(key, "")
-        if not (fits(tag, (pattern,)) or fits(value_of(tag), (pattern,))):
+        if not (matches_any(tag, (pattern,)) or matches_any(strip_tag_count(tag), (pattern,))):
             yield f"tags.{key}", _describe_allowed(role, (pattern,))
     if role.users and "*" not in role.users:
         yield from _user_refusals(role, job)
@@ -269,17 +271,20 @@ def _limit_refusals(role: Role, job: Job) -> Iterator[Refusal]:
 
 def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does as a user that the role does not allow, such as the agent's own, which is often root."""
-    if job.external:
+    if job.is_external:
         return
-    if problems := executors.check(job.executor, job.executor_config):
+    if problems := executors.check_executor_config(job.executor, job.executor_config):
         yield from problems
         return
-    config, why = executors.parse(job.executor, job.executor_config), f"role {role.name!r} does not allow that"
+    config, why = (
+        executors.parse_executor_config(job.executor, job.executor_config),
+        f"role {role.name!r} does not allow that",
+    )
     if isinstance(config, HttpConfig):
         yield from _http_refusals(config, why)
         return
     if isinstance(config, HostedConfig):
-        if not fits(job.executor, [pattern for pattern in role.executors if pattern != "*"]):
+        if not matches_any(job.executor, [pattern for pattern in role.executors if pattern != "*"]):
             yield "executor", f"runs as the agent's user: {why}, unless it names {job.executor} in its executors"
         return
     if not _is_allowed_user(config, role.users):
@@ -318,7 +323,11 @@ def _is_allowed_user(config: ShellConfig, allowed: Sequence[str]) -> bool:
     too, as in `team-a:backup`."""
     for pattern in allowed:
         user, _, group = pattern.partition(":")
-        if config.user and fits(config.user, (user,)) and (not config.group or fits(config.group, (group,))):
+        if (
+            config.user
+            and matches_any(config.user, (user,))
+            and (not config.group or matches_any(config.group, (group,)))
+        ):
             return True
     return False
 

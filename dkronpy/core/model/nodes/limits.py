@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.core.options.executors import BUILT_IN
-from dkronpy.core.options.options import ConfigError
-from dkronpy.core.options.shell import SH, SHELL, parse_shell
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.options import ExecutorConfigError
+from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.
 
@@ -30,26 +30,26 @@ class AllowedCommand(NamedTuple):
 
     variables: Mapping[str, str]
     words: Sequence[str]
-    lines: Sequence[str]
+    shell_lines: Sequence[str]
 
-    def fits(self, argv: Sequence[str]) -> bool:
+    def allows(self, argv: Sequence[str]) -> bool:
         """Return whether the entry allows this command. A shell line with special characters must match exactly,
         because a pattern can't predict what the shell does with them."""
         if _words_match(argv, self.words):
             return True
-        if tuple(argv[:2]) != SH:
+        if tuple(argv[:2]) != SHELL_ARGV:
             return False
         line = argv[2]
         is_plain = _PLAIN_LINE_PATTERN.fullmatch(line) is not None
-        return line in self.lines or (is_plain and _words_match(line.split(), self.words))
+        return line in self.shell_lines or (is_plain and _words_match(line.split(), self.words))
 
-    def lets_set(self, name: str, value: str) -> bool:
+    def allows_variable(self, name: str, value: str) -> bool:
         """Return whether a job with this command may set a variable to this value."""
         return name in self.variables and fnmatchcase(value, self.variables[name])
 
 
 @cache
-def parse_command(text: str) -> AllowedCommand:
+def parse_allowed_command(text: str) -> AllowedCommand:
     """Parse an entry of `allow-commands`. Raises ValueError."""
     variables: dict[str, str] = {}
     rest = text.strip()
@@ -89,12 +89,12 @@ def _program_matches(path: str, pattern: str) -> bool:
 
 # ---- The limits of a node. Each `refusal` method returns why they forbid something, or "" if they allow it.
 
-MAX_ANNOUNCED: Final = 30_000
+MAX_ANNOUNCED_BYTES: Final = 30_000
 """The leader stores the limits that a node announces, so they must fit into one commit."""
 _COMMAND_OPTIONS: Final = ("command", "shell", "append_run")
 
 
-class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The users, executors and commands that a node allows. None allows everything, and an empty tuple nothing."""
 
     users: tuple[str, ...] | None = None
@@ -105,10 +105,10 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def __post_init__(self) -> None:
         for command in self.commands or ():
-            parse_command(command)
+            parse_allowed_command(command)
 
     @property
-    def options(self) -> Sequence[str]:
+    def checked_options(self) -> Sequence[str]:
         """The options of a job that `refusal` reads."""
         options = () if self.users is None else ("su",)
         return options if self.commands is None else (*options, *_COMMAND_OPTIONS)
@@ -116,7 +116,7 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
         """Return why the node would refuse every run of a job. This leaves out what only the node can check: numeric
         user ids, groups, variables, and the arguments that the option `append_run` adds."""
-        if executor != SHELL.name:
+        if executor != SHELL_DESCRIPTION.name:
             return self.executor_refusal(executor) if executor else ""
         return self.executor_refusal(executor) or self._su_refusal(config.get("su", "")) or self._line_refusal(config)
 
@@ -125,14 +125,14 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         any limit on users or commands forbids them unless `allow-executors` names them."""
         if self.executors is not None:
             return "" if executor in self.executors else f"allow-executors does not have {executor}"
-        if executor in BUILT_IN or (self.users is None and self.commands is None):
+        if executor in BUILT_IN_EXECUTORS or (self.users is None and self.commands is None):
             return ""
         return f"allow-su or allow-commands restrict it, so allow-executors must name {executor}"
 
-    def user_refusal(self, name: str, *, own: bool) -> str:
+    def user_refusal(self, name: str, *, is_agent_user: bool) -> str:
         if self.users is None:
             return ""
-        allowed = any(fnmatchcase(name, pattern) for pattern in self.users) if self.users else own
+        allowed = any(fnmatchcase(name, pattern) for pattern in self.users) if self.users else is_agent_user
         return "" if allowed else f"allow-su does not let jobs run as {name}"
 
     def command_refusal(self, argv: Sequence[str]) -> str:
@@ -140,7 +140,7 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def entries_for(self, argv: Sequence[str]) -> list[AllowedCommand]:
         """Return the entries of `allow-commands` that allow this command."""
-        return [entry for entry in map(parse_command, self.commands or ()) if entry.fits(argv)]
+        return [entry for entry in map(parse_allowed_command, self.commands or ()) if entry.allows(argv)]
 
     def _su_refusal(self, su: str) -> str:
         user = su.partition(":")[0]
@@ -148,25 +148,25 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         if user.isdecimal() or (needs_agent_user and not self.agent_user):
             return ""
         name = user or self.agent_user
-        return self.user_refusal(name, own=name == self.agent_user)
+        return self.user_refusal(name, is_agent_user=name == self.agent_user)
 
     def _line_refusal(self, config: Mapping[str, str]) -> str:
         if self.commands is None:
             return ""
         try:
             parsed = parse_shell({option: config[option] for option in _COMMAND_OPTIONS if option in config})
-        except ConfigError:
+        except ExecutorConfigError:
             return ""  # The node reports the invalid option when the job runs.
         return "" if parsed.append_run else self.command_refusal(parsed.argv)
 
-    def announced(self) -> Limits:
+    def for_announcement(self) -> NodeLimits:
         """Return the limits to send to the leader. A list that is too long is left out entirely, because a truncated
         list would forbid what the missing entries allow."""
         limits = self
         for setting in ("commands", "users", "executors"):
-            if len(msgspec.json.encode(limits)) > MAX_ANNOUNCED:
+            if len(msgspec.json.encode(limits)) > MAX_ANNOUNCED_BYTES:
                 limits = msgspec.structs.replace(limits, **{setting: None})
         return limits
 
 
-NO_LIMITS: Final = Limits()
+NO_LIMITS: Final = NodeLimits()

@@ -8,10 +8,10 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.options.executors import BUILT_IN
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 
-EXECUTORS: Final = "dkron_executors"
+EXECUTORS_TAG: Final = "dkron_executors"
 """The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
 an executor that worked until recently and may come back, for example while Docker restarts."""
 
@@ -40,11 +40,11 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     delegate_min: int = 2
     delegate_max: int = 5
     delegate_cur: int = 4
-    limits: Limits | None = None
+    limits: NodeLimits | None = None
     """The node's limits, if it has any. Gossip doesn't carry them, so `with_limits` adds them."""
 
     @property
-    def alive(self) -> bool:
+    def is_alive(self) -> bool:
         return self.status is MemberStatus.ALIVE
 
     @property
@@ -60,26 +60,26 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         """Return whether the node can run jobs with this executor now."""
         if self.limits is not None and self.limits.executor_refusal(executor):
             return False
-        return executor in BUILT_IN or executor in self.executors
+        return executor in BUILT_IN_EXECUTORS or executor in self.executors
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
         """Return why the node's limits forbid a job with this executor and these options; "" if they don't."""
         return "" if self.limits is None else self.limits.refusal(executor, config)
 
-    def has_lost(self, executor: str) -> bool:
+    def has_lost_executor(self, executor: str) -> bool:
         """Return whether the node could run this executor until recently."""
         return f"-{executor}" in self._announced_executors
 
     @property
     def _announced_executors(self) -> Sequence[str]:
-        announced = self.tags.get(EXECUTORS)
+        announced = self.tags.get(EXECUTORS_TAG)
         return announced.split(",") if announced else ()
 
     def with_status(self, status: MemberStatus) -> Member:
         return msgspec.structs.replace(self, status=status)
 
 
-def with_limits(members: Sequence[Member], limits: Mapping[str, Limits]) -> Sequence[Member]:
+def with_limits(members: Sequence[Member], limits: Mapping[str, NodeLimits]) -> Sequence[Member]:
     """Return the members with their limits, which are given by name."""
     if not limits:
         return members
@@ -109,7 +109,7 @@ class Peer(msgspec.Struct, frozen=True, gc=False):
 # ---- The tags by which jobs choose their nodes.
 
 
-def split_count(value: str) -> tuple[str, int | None]:
+def split_tag_count(value: str) -> tuple[str, int | None]:
     """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), `web` gives
     ("web", None).
 
@@ -122,15 +122,15 @@ def split_count(value: str) -> tuple[str, int | None]:
     return text, int(digits)
 
 
-def selects_none(tag: str) -> bool:
+def has_zero_count(tag: str) -> bool:
     """Return whether a job tag has the count 0. As in Dkron, the job then runs nowhere."""
     _, colon, digits = tag.rpartition(":")
     return bool(colon and digits) and not digits.strip("0")
 
 
-def value_of(tag: str) -> str:
+def strip_tag_count(tag: str) -> str:
     """Return a job tag's value without the count. Text that is not a valid count stays part of the value."""
     try:
-        return split_count(tag)[0]
+        return split_tag_count(tag)[0]
     except ValueError:
         return tag

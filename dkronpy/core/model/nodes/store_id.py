@@ -10,7 +10,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.member import Member
 
-TAG: Final = "dkron_store"
+STORE_ID_TAG: Final = "dkron_store"
 """The gossip tag with the id of the store that a server holds, or whose leader an agent follows."""
 
 
@@ -30,13 +30,13 @@ class StoreId(msgspec.Struct, frozen=True, array_like=True):
         return cls(cluster, int(generation)) if cluster and generation.isdecimal() else None
 
 
-def generations(cluster: str, members: Iterable[Member]) -> dict[str, int]:
+def generations_by_member(cluster: str, members: Iterable[Member]) -> dict[str, int]:
     """Return the generation that each member of this cluster announces, by the member's name."""
-    ids = {member.name: StoreId.parse(member.tags[TAG]) for member in members if TAG in member.tags}
+    ids = {member.name: StoreId.parse(member.tags[STORE_ID_TAG]) for member in members if STORE_ID_TAG in member.tags}
     return {name: id.generation for name, id in ids.items() if id is not None and id.cluster == cluster}
 
 
-def why_refuse(followed: StoreId | None, offered: StoreId, members: Iterable[Member]) -> str | None:
+def leader_refusal_reason(followed: StoreId | None, offered: StoreId, members: Iterable[Member]) -> str | None:
     """Return why an agent that has followed a leader of the `followed` store must reject a leader of the `offered`
     store, or None if it may accept that leader."""
     if followed is None:
@@ -46,7 +46,9 @@ def why_refuse(followed: StoreId | None, offered: StoreId, members: Iterable[Mem
         return "the cluster was recovered without this leader" if outdated else None
     # An agent may change clusters once its own has no server left. Otherwise it would be useless after all servers were
     # set up anew.
-    servers = generations(followed.cluster, (member for member in members if member.alive and member.is_server))
+    servers = generations_by_member(
+        followed.cluster, (member for member in members if member.is_alive and member.is_server)
+    )
     if current := sorted(name for name, generation in servers.items() if generation >= followed.generation):
         return f"the node belongs to another cluster, that of {', '.join(current)}"
     return None

@@ -14,10 +14,10 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-EXAMINED: Final = 8 << 10
+EXAMINED_TAIL_BYTES: Final = 8 << 10
 
 
-def common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
+def find_common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
     """Return the cause that the end of a failure's output or its error names, such as `db9 can't be reached`, or "".
     The words are the same for every client, and contain nothing of the output but a host, a port or a socket.
 
@@ -72,7 +72,7 @@ _LOG_PREFIX_PATTERN: Final = (
 _MAX_CANDIDATE_LINES: Final = 5
 
 
-def error_line(output: bytes) -> str:
+def find_error_line(output: bytes) -> str:
     """Return the line that best explains a failure: the last of the final few lines that looks like an error, or else
     the very last line. The result is empty if the output has no words."""
     unprefixed = (re.sub(_LOG_PREFIX_PATTERN, "", line) for line in _significant_lines(output))
@@ -83,9 +83,9 @@ def error_line(output: bytes) -> str:
 
 def _significant_lines(output: bytes) -> Iterator[str]:
     """Return the lines of the output without colors and trailers, the last one first, each with a line break."""
-    text = output[-EXAMINED:].decode(errors="replace")
+    text = output[-EXAMINED_TAIL_BYTES:].decode(errors="replace")
     lines = re.sub(_CONTINUATION_PATTERN, " ", re.sub(_COLOR_PATTERN, "", text)).splitlines()
-    if len(output) >= EXAMINED:
+    if len(output) >= EXAMINED_TAIL_BYTES:
         del lines[:1]  # The first line may be truncated.
     return (f"{line}\n" for line in map(str.rstrip, reversed(lines)) if not re.match(_TRAILER_PATTERN, line))
 

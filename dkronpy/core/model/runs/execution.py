@@ -21,7 +21,7 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
     cpu: DurationNs
     max_memory: int | None = None
 
-    def joined(self, other: Usage | None) -> Usage:
+    def combine(self, other: Usage | None) -> Usage:
         """Return the sum of the processor times and the larger of the memory peaks."""
         if other is None:
             return self
@@ -58,12 +58,12 @@ class State(StrEnum):
     """The execution could not start in time."""
 
     @property
-    def final(self) -> bool:
+    def is_final(self) -> bool:
         """Whether the execution has ended. Only `lost` can still be replaced, by the actual result."""
         return self._value_ not in _UNFINISHED_STATES
 
     @property
-    def ran(self) -> bool:
+    def may_have_run(self) -> bool:
         """Whether a process may have run: all states except `skipped` and `missed`."""
         return self._value_ not in _NEVER_RAN_STATES
 
@@ -91,9 +91,9 @@ class Trigger(StrEnum):
     """A signed link."""
 
 
-OF_FIRES = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
+FIRE_TRIGGERS = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
 """The triggers whose runs belong to a fire."""
-BY_HAND = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
+USER_TRIGGERS = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
 """The triggers with which users try a job, or make up for its runs."""
 
 
@@ -167,7 +167,7 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The reason why a shadow would not have run anyway."""
 
 
-class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Who triggered a run, when (`asked`), and the details they gave. `type` is free text; "" means the kind of
     trigger. `data` is a JSON object with further details, or ""."""
 
@@ -187,7 +187,9 @@ class Declined(msgspec.Struct, frozen=True, gc=False):
     reason: str
 
 
-RECALLED: Final = "it was not started again, because its node had run it before; only the state of that run is known"
+RECALLED_ERROR: Final = (
+    "it was not started again, because its node had run it before; only the state of that run is known"
+)
 """The `error` with which a node answers a repeated dispatch after the store went back to older data. Leaders recognize
 such results by this text, so it must not change."""
 
@@ -231,7 +233,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The id of the node's spool (result directory) for which the dispatch is valid. It is empty until that is sent."""
     env: dict[str, str] = {}
     """The variables given by its trigger or schedule, and the job's parameters."""
-    origin: Origin | None = None
+    origin: TriggerOrigin | None = None
     """Details of its trigger; None for a fire of the schedule."""
     retry_of: str = ""
     """For a retry on another node: the node of the previous attempt."""
@@ -271,7 +273,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return execution_id(self.group, self.attempt, self.node)
 
     @property
-    def outline(self) -> Execution:
+    def without_details(self) -> Execution:
         """The execution without the details of its result, for a store that has no room for them."""
         return msgspec.structs.replace(
             self,
@@ -309,22 +311,22 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.state is State.SUCCESS
 
     @property
-    def recalled(self) -> bool:
+    def is_recalled(self) -> bool:
         """Whether the node had already run this execution, and only remembered its final state."""
-        return self.error.startswith(RECALLED)
+        return self.error.startswith(RECALLED_ERROR)
 
     @property
-    def unsent(self) -> bool:
+    def is_unsent(self) -> bool:
         """Whether the dispatch has yet to be sent, because the node was not connected when the leader chose it."""
         return self.state is State.DISPATCHED and not self.spool
 
     @property
-    def left_out(self) -> bool:
+    def counts_as_missed(self) -> bool:
         """Whether the job should have run but did not: no suitable node was available, or it was too late."""
-        return not self.state.ran and self.reason in _MISSED_REASONS
+        return not self.state.may_have_run and self.reason in _MISSED_REASONS
 
     @property
-    def waits(self) -> bool:
+    def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is State.QUEUED and not self.attempt
 

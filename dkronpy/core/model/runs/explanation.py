@@ -8,21 +8,21 @@ from typing import Final
 
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
 
-VERBS: Final = {
+FAILURE_VERBS: Final = {
     State.FAILED: "failed",
     State.TIMED_OUT: "timed out",
     State.KILLED: "was killed",
     State.LOST: "was lost",
 }
 """What happened to an execution that ran but did not succeed."""
-REPLACED: Final = "a newer run replaced it"
+REPLACED_ERROR: Final = "a newer run replaced it"
 """The `error` of an execution that the leader has killed for a newer run."""
-NO_NODE: Final = "no live node"
+NO_NODE_TEXT: Final = "no live node"
 _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",
     Reason.PAUSED: "all scheduling was paused",
     Reason.EXCLUDED: "a calendar or a blackout excludes that time",
-    Reason.NO_TARGET: f"{NO_NODE} had the job's tags",
+    Reason.NO_TARGET: f"{NO_NODE_TEXT} had the job's tags",
     Reason.OUTSIDE_WINDOW: "no server could start it in time, and then it was too late for the job's catch-up window",
     Reason.SUPERSEDED: "{newer} replaced it, and the job only runs the newest",
     Reason.NOT_WANTED: "it could not start on time, and the job's catch-up policy allows no late runs",
@@ -38,7 +38,7 @@ _REASON_TEXTS: Final[dict[str, str]] = {
 _WAITING_TEXTS: Final[dict[str, str]] = {
     **_REASON_TEXTS,
     Reason.OVERLAP: "{earlier} is still running",
-    Reason.NO_TARGET: f"{NO_NODE} has the job's tags",
+    Reason.NO_TARGET: f"{NO_NODE_TEXT} has the job's tags",
     Reason.NO_REPORT: "no host has reported a run yet",
 }
 _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
@@ -59,12 +59,12 @@ _ADVICE: Final[dict[str, str]] = {
 }
 
 
-def as_error(obstacle: Obstacle) -> str:
+def describe_obstacle(obstacle: Obstacle) -> str:
     """Return the `error` of a record with this obstacle."""
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
-        return f"it would not have run anyway: {why(Execution('', 0, state=State.SKIPPED, reason=obstacle.otherwise))}"
+        return f"it would not have run anyway: {explain_reason(Execution('', 0, state=State.SKIPPED, reason=obstacle.otherwise))}"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
     if obstacle.ahead:
@@ -75,28 +75,28 @@ def as_error(obstacle: Obstacle) -> str:
         return f"no free place in {', '.join(obstacle.full_groups)}"
     if obstacle.executor:
         what = f"it: {obstacle.refusals}" if obstacle.refusals else obstacle.executor
-        return f"{NO_NODE} {'with its tags ' if obstacle.tagged else ''}can run {what}"
-    return f"{excluder(obstacle.calendar)} excludes it"
+        return f"{NO_NODE_TEXT} {'with its tags ' if obstacle.tagged else ''}can run {what}"
+    return f"{describe_exclusion(obstacle.calendar)} excludes it"
 
 
-def excluder(calendar: str) -> str:
+def describe_exclusion(calendar: str) -> str:
     """Name the calendar that excludes a scheduled run. An empty name stands for a blackout of the job."""
     return f"calendar {calendar}" if calendar else "a blackout of the job"
 
 
-def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
+def explain_reason(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
     """Explain why a run waits or did not take place. `name_run` returns a label for another run of the job, given its
     id. A reason that only another release knows is returned unchanged."""
     obstacle, reason, error = execution.obstacle or Obstacle(), execution.reason, execution.error
     if obstacle.calendar or obstacle.blackout:
-        return f"{excluder(obstacle.calendar)} excludes that time"
+        return f"{describe_exclusion(obstacle.calendar)} excludes that time"
     if obstacle.full_groups and reason == Reason.GROUP_FULL:
         return f"all places in {', '.join(obstacle.full_groups)} are taken"
     if obstacle.ahead and name_run:
-        return f"{name_run(obstacle.ahead)} {'comes first' if execution.waits else 'was already waiting'}"
+        return f"{name_run(obstacle.ahead)} {'comes first' if execution.is_waiting else 'was already waiting'}"
     if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING_REASONS)):
         return error
-    if (template := (_WAITING_TEXTS if execution.waits else _REASON_TEXTS).get(reason)) is None:
+    if (template := (_WAITING_TEXTS if execution.is_waiting else _REASON_TEXTS).get(reason)) is None:
         return reason
     text = template.format(
         earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else "an earlier run",
@@ -105,24 +105,24 @@ def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> s
     return f"{text} ({error})" if error and reason in _REASONS_WITH_NODES else text
 
 
-def advice(reason: str) -> str:
+def advice_for_reason(reason: str) -> str:
     """Return what to do about a run that did not take place."""
     return _ADVICE.get(reason, _DEFAULT_ADVICE)
 
 
-def failure(execution: Execution) -> str:
+def explain_failure(execution: Execution) -> str:
     if execution.state is State.MISSED:
-        return execution.error or why(execution)
+        return execution.error or explain_reason(execution)
     code = execution.exit_code
     if execution.error or code is None or execution.state is not State.FAILED:
         return execution.error
     if execution.check:
         return f"{execution.check} (exit code {code})"
-    meaning = _EXIT_CODE_TEXTS.get(code) or ending_signal(code)
+    meaning = _EXIT_CODE_TEXTS.get(code) or describe_signal(code)
     return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
 
 
-def ending_signal(exit_code: int) -> str:
+def describe_signal(exit_code: int) -> str:
     """Name the signal that an exit code above 128 stands for. Return an empty string for other codes."""
     try:
         return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""

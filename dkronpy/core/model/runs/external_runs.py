@@ -48,7 +48,7 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def failed(self) -> bool:
         return self.finished is not None and self.exit_code != 0
 
-    def joined(self, other: HostReport) -> HostReport:
+    def merge(self, other: HostReport) -> HostReport:
         """Return the report with what a later one adds. Both may describe the start or the end, in any order. The first
         report of the end counts."""
         if self.finished is not None:
@@ -69,9 +69,9 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 # ---- Pings: requests without a token by which an external job reports its start and end.
 
-REPEATED: Final = 30 * SECOND
+PING_RETRY_WINDOW_NS: Final = 30 * SECOND
 """A ping that repeats the previous one within this time counts as a retry by a sender that got no response."""
-BY: Final = "ping"
+PING_REPORTER: Final = "ping"
 
 
 class PingKey(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -84,7 +84,7 @@ class PingKey(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The id of the newest run whose pings did not name a run in the query parameter `rid`."""
 
 
-class Ping(msgspec.Struct, frozen=True):
+class RunPing(msgspec.Struct, frozen=True):
     """One request to a job's ping URL. A ping that is neither the `start` nor the `end` only adds output."""
 
     at: TimeNs
@@ -96,13 +96,13 @@ class Ping(msgspec.Struct, frozen=True):
     size: int = 0
     """The size of the output that came with the ping, in bytes. Only its end may have been kept."""
 
-    def added_to(self, report: HostReport | None) -> HostReport | None:
+    def apply_to(self, report: HostReport | None) -> HostReport | None:
         """Return the run's report, updated with this ping, or None if the ping adds nothing. Pass None for a new
         run."""
         if report is None:
             if not (self.start or self.end):
                 return None
-            report = HostReport(0, self.at, self.host, started=self.at if self.start else None, by=BY)
+            report = HostReport(0, self.at, self.host, started=self.at if self.start else None, by=PING_REPORTER)
         elif self.start or report.finished is not None:
             return None
         report = msgspec.structs.replace(report, output_size=report.output_size + self.size)
@@ -111,10 +111,10 @@ class Ping(msgspec.Struct, frozen=True):
         error = "its host reported a failure" if self.exit_code is None else ""
         return msgspec.structs.replace(report, finished=self.at, exit_code=self.exit_code, error=error)
 
-    def begins(self, last: HostReport | None) -> bool:
+    def begins_new_run(self, last: HostReport | None) -> bool:
         """Return whether the ping belongs to a new run, and not to the job's `last` one."""
         if last is None or last.lost:
             return True
         if self.start:
-            return last.finished is not None or self.at - (last.started or last.at) > REPEATED
-        return last.finished is not None and (last.started is None or self.at - last.finished > REPEATED)
+            return last.finished is not None or self.at - (last.started or last.at) > PING_RETRY_WINDOW_NS
+        return last.finished is not None and (last.started is None or self.at - last.finished > PING_RETRY_WINDOW_NS)

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-MOST_MARKS: Final = 240
+MAX_OUTPUT_MARKS: Final = 240
 
 
 class OutputMarks:
@@ -30,7 +30,7 @@ class OutputMarks:
             self._add_mark(self.lines + 1, second)
             self.lines += lines
         # Halve the resolution until the marks fit.
-        while len(self.marks) > MOST_MARKS:
+        while len(self.marks) > MAX_OUTPUT_MARKS:
             self.step *= 2
             marks, self.marks = self.marks[1:], self.marks[:1]
             for mark in marks:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 
-IN_A_ROW: Final = 3
+FAILED_STARTS_THRESHOLD: Final = 3
 """After this many failed starts in a row, a node counts as failing all starts."""
-PASSED_OVER: Final = 60 * SECOND
+DEPRIORITIZATION_NS: Final = 60 * SECOND
 """For how long after a failed start other nodes are preferred. Then the node is tried again."""
-REMEMBERED: Final = HOUR
+FAILURE_MEMORY_NS: Final = HOUR
 """For how long after its last failed start a node still counts as failing, if it gets no further dispatch."""
 
 
@@ -35,40 +35,42 @@ class StartFailures:
         self._refusing: dict[str, dict[str, TimeNs]] = {}
         """For each job, until when each node is deprioritized for it."""
 
-    def met(self, node: str, fault: str) -> None:
+    def note_session(self, node: str, fault: str) -> None:
         """Note that a node has connected. `fault` says why it has no runner, or is empty."""
         if fault:
             self.without_runner[node] = fault
         else:
             self.without_runner.pop(node, None)
 
-    def forgive(self, node: str) -> None:
+    def clear_node(self, node: str) -> None:
         """Forget a node's failed starts, because it has started an execution or was repaired."""
         self._streaks.pop(node, None)
         self._faulty.pop(node, None)
 
-    def failed(self, report: Ended, now: TimeNs) -> None:
+    def note_declined(self, report: ExecutionEnded, now: TimeNs) -> None:
         job, _, _, node = report.key
         before = self._streaks.get(node)
         streak = self._streaks[node] = _Streak(1 if before is None else before.length + 1, report.error, now)
         if report.refused:
-            self._refusing.setdefault(job, {})[node] = now + PASSED_OVER
-        elif streak.length >= IN_A_ROW:
-            self._faulty[node] = now + PASSED_OVER
+            self._refusing.setdefault(job, {})[node] = now + DEPRIORITIZATION_NS
+        elif streak.length >= FAILED_STARTS_THRESHOLD:
+            self._faulty[node] = now + DEPRIORITIZATION_NS
 
-    def passed_over(self, job: str, now: TimeNs) -> set[str]:
+    def deprioritized_nodes(self, job: str, now: TimeNs) -> set[str]:
         """Return the nodes that get the job's runs only if no others fit."""
         deadlines = (*self._faulty.items(), *self._refusing.get(job, {}).items())
         return {node for node, until in deadlines if until > now}.union(self.without_runner)
 
-    def failing(self, now: TimeNs) -> dict[str, str]:
+    def failing_nodes(self, now: TimeNs) -> dict[str, str]:
         """Return the nodes that fail all starts, with the newest reason."""
         streaks = self._streaks.items()
         recent = {
-            node: reason for node, (length, reason, at) in streaks if length >= IN_A_ROW and now - at < REMEMBERED
+            node: reason
+            for node, (length, reason, at) in streaks
+            if length >= FAILED_STARTS_THRESHOLD and now - at < FAILURE_MEMORY_NS
         }
         return recent | self.without_runner
 
-    def forget(self, job: str) -> None:
+    def forget_job(self, job: str) -> None:
         """Forget which nodes have refused a deleted job."""
         self._refusing.pop(job, None)

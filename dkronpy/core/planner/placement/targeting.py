@@ -8,43 +8,47 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from dkronpy.core.model.job import Hash, Job, JobState
-from dkronpy.core.model.job_state import last_of
-from dkronpy.core.model.nodes.member import Member, MemberStatus, selects_none, split_count, value_of
-from dkronpy.core.model.runs.execution import OF_FIRES, Execution, Trigger, execution_id
-from dkronpy.core.options.executors import BUILT_IN
-from dkronpy.core.values.times import epoch_text, rfc3339
+from dkronpy.core.model.job import HashMethod, Job
+from dkronpy.core.model.job_state import JobState, last_finished_execution
+from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger, execution_id
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
 # ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
 
-MAX_KEPT: Final = 10_000
-ANYWHERE: Final = BUILT_IN | {""}
+MAX_CACHED_MATCHES: Final = 10_000
+UNIVERSAL_EXECUTORS: Final = BUILT_IN_EXECUTORS | {""}
 """Executors that every node has. A job without an executor may go anywhere, and the node reports the mistake."""
-EXPECTED: Final = frozenset({MemberStatus.ALIVE, MemberStatus.FAILED})
+EXPECTED_STATUSES: Final = frozenset({MemberStatus.ALIVE, MemberStatus.FAILED})
 """States of nodes that are present or may come back. A node that left doesn't come back."""
 
 
-def matching(tags: Mapping[str, str], members: Iterable[Member]) -> list[str]:
+def matching_node_names(tags: Mapping[str, str], members: Iterable[Member]) -> list[str]:
     """Return the sorted names of the alive members that have every tag. Without tags, all of them match."""
-    return sorted(member.name for member in _with_tags(tags, members) if member.alive)
+    return sorted(member.name for member in _with_tags(tags, members) if member.is_alive)
 
 
-def expected(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]:
+def expected_members(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]:
     """Return the members that have every tag and are present or may come back, sorted by name."""
-    return sorted((member for member in _with_tags(tags, members) if member.status in EXPECTED), key=lambda m: m.name)
+    return sorted(
+        (member for member in _with_tags(tags, members) if member.status in EXPECTED_STATUSES), key=lambda m: m.name
+    )
 
 
-def able(job: Job, members: Iterable[Member]) -> Iterable[Member]:
+def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor, and whose limits allow the job."""
     executor, config = job.executor, job.executor_config
-    with_executor = members if executor in ANYWHERE else [member for member in members if member.can_run(executor)]
+    with_executor = (
+        members if executor in UNIVERSAL_EXECUTORS else [member for member in members if member.can_run(executor)]
+    )
     return [member for member in with_executor if member.limits is None or not member.refusal(executor, config)]
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
-    if any(map(selects_none, tags.values())):
+    if any(map(has_zero_count, tags.values())):
         return ()
-    required = [(key, value_of(value)) for key, value in tags.items()]
+    required = [(key, strip_tag_count(value)) for key, value in tags.items()]
     return (member for member in members if all(member.tags.get(key) == value for key, value in required))
 
 
@@ -65,16 +69,16 @@ class MatchingNodes:
     """The nodes whose limits forbid the job, as (name, reason). They are in no other list."""
 
     @cached_property
-    def away(self) -> Sequence[str]:
+    def absent_labels(self) -> Sequence[str]:
         """The absent nodes, as messages name them."""
         return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
 
-    def pick(self, rng: random.Random, passed_over: Collection[str] = ()) -> list[str]:
+    def pick(self, rng: random.Random, deprioritized: Collection[str] = ()) -> list[str]:
         """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably
         connected and not `deprioritized`. The list is empty if no matching node is connected."""
         if not self.in_session or self.limit >= len(self.alive):
             return list(self.alive) if self.in_session else []
-        best = [name for name in self.in_session if name not in passed_over] if passed_over else self.in_session
+        best = [name for name in self.in_session if name not in deprioritized] if deprioritized else self.in_session
         if self.limit == 1:
             return [rng.choice(best or self.in_session)]
         picked = rng.sample(best, min(self.limit, len(best)))
@@ -85,7 +89,7 @@ class MatchingNodes:
         return sorted(picked)
 
 
-class Candidates:
+class CandidateNodes:
     """A snapshot of the nodes, with a cache of matches. Jobs share a cache entry if they have the same tags and
     executor, and the same values for the options that any node restricts."""
 
@@ -98,11 +102,11 @@ class Candidates:
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None]
         self._options = sorted(
-            {option for node in members if node.limits is not None for option in node.limits.options}
+            {option for node in members if node.limits is not None for option in node.limits.checked_options}
         )
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
 
-    def same(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
+    def is_current(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
         """Return whether the nodes have not changed."""
         return (
             self._members == members and self._drained == frozenset(drained) and self._reachable == frozenset(reachable)
@@ -112,17 +116,17 @@ class Candidates:
         """Return whether gossip knows a node of this name, in any state."""
         return name in self._names
 
-    def of(self, job: Job) -> MatchingNodes:
+    def for_job(self, job: Job) -> MatchingNodes:
         """Return the nodes for a job. Raises ValueError for an invalid count in its tags."""
         key: tuple[object, ...] = tuple(job.tags.items())
         if self._limited:
             key += (job.executor, *map(job.executor_config.get, self._options))
-        elif job.executor not in ANYWHERE:
+        elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
         matches = self._cache.get(key)
         if matches is None:
-            counts = [count for _, count in map(split_count, job.tags.values()) if count is not None]
-            if len(self._cache) == MAX_KEPT:
+            counts = [count for _, count in map(split_tag_count, job.tags.values()) if count is not None]
+            if len(self._cache) == MAX_CACHED_MATCHES:
                 self._cache.clear()
             matches = self._cache[key] = self._match(job, counts)
         return matches
@@ -130,20 +134,24 @@ class Candidates:
     def _match(self, job: Job, counts: Sequence[int]) -> MatchingNodes:
         alive: list[str] = []
         absent: list[tuple[str, str]] = []
-        for member in sorted(_with_tags(job.tags, able(job, self._members)), key=lambda member: member.name):
-            if member.alive and member.name not in self._drained:
+        for member in sorted(_with_tags(job.tags, capable_members(job, self._members)), key=lambda member: member.name):
+            if member.is_alive and member.name not in self._drained:
                 alive.append(member.name)
-            if member.name in self._drained and member.status in EXPECTED:
+            if member.name in self._drained and member.status in EXPECTED_STATUSES:
                 absent.append((member.name, "drained"))
-            elif member.status in EXPECTED and not (member.alive and member.name in self._reachable):
+            elif member.status in EXPECTED_STATUSES and not (member.is_alive and member.name in self._reachable):
                 # Gossip can report that a node has stopped before its session has ended.
                 absent.append((member.name, ""))
-        if job.executor not in BUILT_IN:
-            lost = (member for member in self._members if member.has_lost(job.executor) and member.status in EXPECTED)
+        if job.executor not in BUILT_IN_EXECUTORS:
+            lost = (
+                member
+                for member in self._members
+                if member.has_lost_executor(job.executor) and member.status in EXPECTED_STATUSES
+            )
             absent += [(member.name, "without the executor") for member in _with_tags(job.tags, lost)]
         refusing = tuple(
             (member.name, reason)
-            for member in expected(job.tags, self._limited)
+            for member in expected_members(job.tags, self._limited)
             if (reason := member.refusal(job.executor, job.executor_config))
         )
         in_session = [name for name in alive if name in self._reachable]
@@ -152,7 +160,7 @@ class Candidates:
 
 # ---- The variables that describe an execution to its process. Their names come from the schedulers dsari and Dkron.
 
-JOB_GROUP = "job_group"
+JOB_GROUP_KEY = "job_group"
 """The metadata key of a job that sets JOB_GROUP."""
 
 _PREVIOUS_RUN_VARIABLES: Final = {
@@ -160,7 +168,7 @@ _PREVIOUS_RUN_VARIABLES: Final = {
     for prefix in ("PREVIOUS", "PREVIOUS_GOOD", "PREVIOUS_BAD")
 }
 
-AUTOMATIC: Final = frozenset(
+AUTOMATIC_VARIABLES: Final = frozenset(
     [
         *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
         *("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
@@ -172,26 +180,26 @@ AUTOMATIC: Final = frozenset(
 variable."""
 
 
-def automatic(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
+def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
     run = execution_id(execution.group, execution.attempt, execution.node)
     env = {
         "DKRON_JOB_NAME": job.name,
         "DKRON_EXECUTION_ID": run,
-        "DKRON_FIRE_TIME": rfc3339(execution.fire),
+        "DKRON_FIRE_TIME": format_rfc3339(execution.fire),
         "DKRON_ATTEMPT": str(execution.attempt),
         "DKRON_EPOCH": str(epoch),
         "ENV_JOB_NAME": job.name,
         "JOB_NAME": _strip_nul(job.dsari_name) or job.name,
         "RUN_ID": run,
-        "SCHEDULE_TIME": epoch_text(execution.fire),
+        "SCHEDULE_TIME": format_epoch_seconds(execution.fire),
         "TRIGGER_TYPE": _strip_nul(execution.trigger_type),
     }
-    if job.hash is Hash.DSARI:
+    if job.hash is HashMethod.DSARI:
         # dsari has only these two types, and scripts compare them to see whether somebody asked for the run.
-        dsari_type = Trigger.SCHEDULE if execution.trigger in OF_FIRES else Trigger.FILE
+        dsari_type = Trigger.SCHEDULE if execution.trigger in FIRE_TRIGGERS else Trigger.FILE
         env |= {"DSARI": "true", "TRIGGER_TYPE": dsari_type.value, "TRIGGER_KIND": env["TRIGGER_TYPE"]}
-    if job.metadata and (group := job.metadata.get(JOB_GROUP)):
+    if job.metadata and (group := job.metadata.get(JOB_GROUP_KEY)):
         env["JOB_GROUP"] = _strip_nul(group)
     if execution.concurrency_group:
         env["CONCURRENCY_GROUP"] = execution.concurrency_group
@@ -211,15 +219,15 @@ def _strip_nul(text: str) -> str:
 def _add_previous_runs(env: dict[str, str], state: JobState) -> None:
     """Add the job's last execution, its last success and its last failure: PREVIOUS_…, PREVIOUS_GOOD_…,
     PREVIOUS_BAD_…."""
-    last = last_of(state)
+    last = last_finished_execution(state)
     for summary, prefix in ((state.last_good, "PREVIOUS_GOOD"), (state.last_bad, "PREVIOUS_BAD")):
         if summary is None:
             continue
         values = (
             summary.external_id or summary.id,
-            epoch_text(summary.fire),
-            "" if summary.started is None else epoch_text(summary.started),
-            epoch_text(summary.finished),
+            format_epoch_seconds(summary.fire),
+            "" if summary.started is None else format_epoch_seconds(summary.started),
+            format_epoch_seconds(summary.finished),
             "" if summary.exit_code is None else str(summary.exit_code),
         )
         for name in (prefix, "PREVIOUS") if summary is last else (prefix,):

@@ -12,10 +12,10 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.records import UNDEFINED
+from dkronpy.core.model.records import DEFAULT_GROUP_SLOTS
 from dkronpy.core.values.units import SECOND, TimeNs
 
-AGING = 600 * SECOND
+PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
 
 
@@ -56,7 +56,7 @@ class RunQueue:
             self._last_turn.pop(job, None)
         self.changed = True
 
-    def has_no_node(self, job: Job) -> None:
+    def mark_without_node(self, job: Job) -> None:
         """Skip the job's queued runs until the nodes, its queue or the job itself change."""
         self._without_node[job.name] = job
 
@@ -75,21 +75,21 @@ class RunQueue:
             if name not in self._without_node or self._without_node[name] is not jobs.get(name)
         ]
 
-    def take(self, name: str) -> None:
+    def acquire_slot(self, name: str) -> None:
         """Take a slot in a concurrency group; "" is none."""
         if name:
             self._used_slots[name] += 1
 
-    def release(self, name: str) -> None:
+    def release_slot(self, name: str) -> None:
         """Free the slot of a run that has ended, if it had one."""
         if name:
             self._used_slots[name] -= 1
         self.changed = self.changed or bool(self.by_job)
 
-    def free(self, names: Iterable[str]) -> str | None:
+    def find_free_group(self, names: Iterable[str]) -> str | None:
         """Return the first of these concurrency groups that has a free slot."""
         for name in names:
-            if self._used_slots[name] < self.limits.get(name, UNDEFINED):
+            if self._used_slots[name] < self.limits.get(name, DEFAULT_GROUP_SLOTS):
                 return name
         return None
 
@@ -98,7 +98,7 @@ class RunQueue:
         queued = (jobs.get(name) for name in self.by_job)
         return any(job is not None and not set(names).isdisjoint(job.concurrency_groups) for job in queued)
 
-    def limit(self, name: str, slots: int | None) -> None:
+    def set_limit(self, name: str, slots: int | None) -> None:
         """Set how many runs a concurrency group allows, or remove its definition with None."""
         if slots is None:
             self.limits.pop(name, None)
@@ -115,4 +115,9 @@ class RunQueue:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
         whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]
-        return (-job.priority - max(now - first, 0) // AGING, self._last_turn.get(job.name, 0), first, job.name)
+        return (
+            -job.priority - max(now - first, 0) // PRIORITY_AGING_INTERVAL_NS,
+            self._last_turn.get(job.name, 0),
+            first,
+            job.name,
+        )

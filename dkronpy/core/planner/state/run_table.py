@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.run_queue import RunQueue
@@ -22,7 +22,7 @@ class RunTable(dict[tuple[str, int], Run]):
         self._by_job: dict[str, set[int]] = {}
         self.in_flight: dict[str, set[int]] = {}
         """The groups of the runs that have started and not ended, by job."""
-        self.retries: list[tuple[TimeNs, Key]] = []
+        self.retries: list[tuple[TimeNs, ExecutionKey]] = []
         """A heap of retries with the time at which they start."""
 
     def add_run(self, run: Run) -> None:
@@ -30,11 +30,11 @@ class RunTable(dict[tuple[str, int], Run]):
         self._by_job.setdefault(run.job, set()).add(run.group)
         if (placeholder := run.placeholder) is not None:
             self._queue.add(run.job, run.group, placeholder.not_before)
-        elif not run.complete:
+        elif not run.is_complete:
             self.in_flight.setdefault(run.job, set()).add(run.group)
-            self._queue.take(run.concurrency_group)
+            self._queue.acquire_slot(run.concurrency_group)
         for key, execution in run.executions.items():
-            if execution.state is State.QUEUED and not execution.waits:
+            if execution.state is State.QUEUED and not execution.is_waiting:
                 heapq.heappush(self.retries, (execution.not_before, key))
 
     def end_run(self, run: Run) -> None:
@@ -42,7 +42,7 @@ class RunTable(dict[tuple[str, int], Run]):
         groups = self.in_flight.get(run.job)
         if groups is None or run.group not in groups:
             return
-        self._queue.release(run.concurrency_group)
+        self._queue.release_slot(run.concurrency_group)
         groups.discard(run.group)
         if not groups:
             del self.in_flight[run.job]
@@ -69,10 +69,10 @@ class RunTable(dict[tuple[str, int], Run]):
     def of_job(self, job: str) -> Iterator[Run]:
         return (self[job, group] for group in self._by_job.get(job, ()))
 
-    def of_execution(self, key: Key) -> Run | None:
+    def of_execution(self, key: ExecutionKey) -> Run | None:
         return self.get((key[0], key[1]))
 
-    def execution(self, key: Key) -> Execution | None:
+    def execution(self, key: ExecutionKey) -> Execution | None:
         run = self.of_execution(key)
         return None if run is None else run.executions.get(key)
 

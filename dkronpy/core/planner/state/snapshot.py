@@ -7,29 +7,30 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 
 from dkronpy.core.model.calendar import CalendarRecord
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.runs.external_runs import HostReport
 
 
-class Snapshot(msgspec.Struct, frozen=True):
+class SchedulerSnapshot(msgspec.Struct, frozen=True):
     """The content of the store when a server becomes the leader."""
 
     jobs: Mapping[str, Job]
     states: Mapping[str, JobState]
     executions: Iterable[Execution]
     triggers: Mapping[tuple[str, int], TriggerRecord]
-    kills: Mapping[Key, str]
+    kills: Mapping[ExecutionKey, str]
     """Executions to end, and who asked for that."""
     edits: Mapping[str, Sequence[Edit]]
     """The edits of each job whose newest definition the previous leader had not switched to. The list begins with the
     edit that it was scheduling by, if there is one."""
     cursor: Cursor
     pause: Pause | None
-    limits: Mapping[str, int] = {}
+    group_limits: Mapping[str, int] = {}
     """How many runs each concurrency group allows."""
     calendars: Mapping[str, CalendarRecord] = {}
     backfills: Mapping[str, Backfill] = {}
@@ -41,6 +42,6 @@ class Snapshot(msgspec.Struct, frozen=True):
     """Runs of another system that are to be counted, by job."""
     reports: Mapping[tuple[str, str], HostReport] = {}
     """What hosts have reported about external runs, by job and id."""
-    node_limits: Mapping[str, Limits] = {}
-    reports_sent: frozenset[Key] = frozenset()
+    node_limits: Mapping[str, NodeLimits] = {}
+    reports_sent: frozenset[ExecutionKey] = frozenset()
     """Executions whose reports (mails, web hooks) were delivered or given up."""

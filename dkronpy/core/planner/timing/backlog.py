@@ -12,23 +12,24 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.step import Decision
-from dkronpy.core.planner.timing.exclusions import Exclusions, among
-from dkronpy.core.planner.timing.fires import ON_TIME, count_fires, next_fire, readable_schedule
+from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, env_at
 from dkronpy.core.values.units import TimeNs
 
-SINGLE = 1000
+INDIVIDUAL_MISSED_RECORDS = 1000
 """How many of a job's newest missed fires get a record each. Older ones share a record."""
-MAX_WALK = 3000
+MAX_COUNTED_FIRES = 3000
 """The most fires to count one by one for a shared record, if arithmetic can't count them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Settled:
+class DecidedFires:
     """The fires that the leader decided before it saw an edit, and that the new definition must not repeat. They are
     the fires of the adopted `job` and its `schedule` in (after, until], and the `earlier` fires of older
     definitions."""
@@ -37,17 +38,17 @@ class Settled:
     schedule: Schedule | None = None
     after: TimeNs = 0
     until: TimeNs = 0
-    owed: tuple[tuple[TimeNs, TimeNs], ...] = ()
+    undecided_ranges: tuple[tuple[TimeNs, TimeNs], ...] = ()
     """Ranges (after, until] that a sweep has not decided yet."""
     earlier: frozenset[TimeNs] = frozenset()
     early: Sequence[TimeNs] = ()
     """Fires that ran before they were due, oldest first."""
 
-    def has(self, fire: TimeNs) -> bool:
+    def contains(self, fire: TimeNs) -> bool:
         """Return whether a fire at this time is decided."""
-        return fire in self.earlier or among(self.early, fire) or self._next_decided(fire - 1) == fire
+        return fire in self.earlier or contains_fire(self.early, fire) or self._next_decided(fire - 1) == fire
 
-    def since(self, time: TimeNs) -> tuple[TimeNs, ...]:
+    def fires_after(self, time: TimeNs) -> tuple[TimeNs, ...]:
         """Return the decided fires after a time, oldest first."""
         fires = {fire for fire in self.earlier if fire > time}
         fire = self._next_decided(time)
@@ -56,7 +57,7 @@ class Settled:
             fire = self._next_decided(fire)
         return tuple(sorted(fires))
 
-    def any_in(self, after: TimeNs, until: TimeNs) -> bool:
+    def has_any_in(self, after: TimeNs, until: TimeNs) -> bool:
         """Return whether any fire in (after, until] is decided."""
         fire, index = self._next_decided(after), bisect_right(self.early, after)
         return (
@@ -71,7 +72,7 @@ class Settled:
             return None
         position = max(after, self.after)
         while (fire := next_fire(self.job, self.schedule, position)) is not None and fire <= self.until:
-            range_ends = [high for low, high in self.owed if low < fire <= high]
+            range_ends = [high for low, high in self.undecided_ranges if low < fire <= high]
             if not range_ends:
                 return fire
             position = max(range_ends)
@@ -79,17 +80,17 @@ class Settled:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class BacklogSpan:
     """A time span (after, until] in which a job's fires have yet to be decided, except the `already_decided` ones."""
 
     job: Job
     schedule: Schedule
     after: TimeNs
     until: TimeNs
-    settled: Settled | None = None
+    already_decided: DecidedFires | None = None
 
 
-def definitions(adopted: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
+def definition_timeline(adopted: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
     """Return each definition with the time from which it applies: the adopted one, then each edit."""
     since = 0 if adopted is None else adopted.since
     return [(since, adopted), *((edit.since, edit.job) for edit in edits)]
@@ -106,7 +107,7 @@ def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs)
         if edit.since > at:
             continue
         newest = newest or edit
-        fire = fire_between(edit.job, max(start - 1, edit.since), end)
+        fire = first_fire_between(edit.job, max(start - 1, edit.since), end)
         if fire is not None:
             return edit, fire
         if edit.since < start:
@@ -115,7 +116,7 @@ def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs)
     return newest, None
 
 
-def fire_between(job: Job | None, after: TimeNs, before: TimeNs) -> TimeNs | None:
+def first_fire_between(job: Job | None, after: TimeNs, before: TimeNs) -> TimeNs | None:
     """Return the first fire of a definition between two times, if any."""
     schedule = None if job is None else readable_schedule(job)
     fire = None if job is None or schedule is None else next_fire(job, schedule, after)
@@ -128,16 +129,18 @@ def is_decided(cursor: Cursor, state: JobState, job: Job, fire: TimeNs) -> bool:
     if fire <= state.decided:
         return True
     in_sweep = any(sweep.start <= fire <= sweep.to for sweep in cursor.sweeps)
-    return state.adopted >= job.since and fire <= cursor.after(job.name) and not in_sweep
+    return state.adopted >= job.since and fire <= cursor.decided_until(job.name) and not in_sweep
 
 
-def owed_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[tuple[TimeNs, TimeNs]]:
+def find_undecided_ranges(
+    name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]
+) -> list[tuple[TimeNs, TimeNs]]:
     """Return the ranges (after, until] of the job's undecided fires, up to the cursor or to its newest edit."""
     # At the start of a sweep, the jobs up to `sweep.job` were decided and the others were not.
     sweeps = ((sweep.start if name <= sweep.job else sweep.start - 1, sweep.to) for sweep in cursor.sweeps)
     ranges = [(max(start, state.decided), to) for start, to in sweeps]
     if unadopted:
-        cursor_time = cursor.after(name)
+        cursor_time = cursor.decided_until(name)
         ranges.append((min(unadopted[0].since, cursor_time), max(unadopted[-1].since, cursor_time)))
     merged: list[tuple[TimeNs, TimeNs]] = []
     floor = 0 if state.adopting is None else state.adopting.decided
@@ -149,7 +152,7 @@ def owed_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[
     return merged
 
 
-def cut(
+def split_by_definition(
     ranges: Sequence[tuple[TimeNs, TimeNs]], timeline: Sequence[tuple[TimeNs, Job | None]]
 ) -> list[tuple[Job, TimeNs, TimeNs]]:
     """Split the ranges where the definition changes, and drop the parts without a definition."""
@@ -163,8 +166,8 @@ def cut(
     return parts
 
 
-def decide(
-    span: Span, now: TimeNs, pause: Pause | None, exclusions: Exclusions, limit: int
+def decide_span(
+    span: BacklogSpan, now: TimeNs, pause: Pause | None, exclusions: Exclusions, limit: int
 ) -> tuple[list[Decision], TimeNs]:
     """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it."""
     decisions: list[Decision] = []
@@ -173,56 +176,56 @@ def decide(
         fire = next_fire(span.job, span.schedule, position)
         if fire is None or fire > span.until:
             return decisions, span.until
-        if span.settled is not None and span.settled.has(fire):
+        if span.already_decided is not None and span.already_decided.contains(fire):
             position = fire
             continue
         decision = _decide_fire(span, fire, now, pause, exclusions)
-        if decision.reason is not None and span.settled is None and fire > individual_until:
+        if decision.reason is not None and span.already_decided is None and fire > individual_until:
             end = _end_of_reason(span, decision, now, pause, exclusions)
             decision = _share_record(span, decision, end)
             individual_until = end if decision.count == 1 else 0
         decisions.append(decision)
         position = decision.last or fire
-        if takes_long(span, decision):
+        if was_slow_to_count(span, decision):
             break
     return decisions, position
 
 
-def takes_long(span: Span, decision: Decision) -> bool:
+def was_slow_to_count(span: BacklogSpan, decision: Decision) -> bool:
     """Return whether the decision's fires were counted one by one. The caller then stops, to keep planning fast."""
-    return decision.count > 1 and not span.schedule.arithmetic
+    return decision.count > 1 and not span.schedule.has_fast_count
 
 
-def _decide_fire(span: Span, fire: TimeNs, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> Decision:
-    reason, obstacle = exclusions.verdict(span.job, span.schedule, fire, now, pause)
+def _decide_fire(span: BacklogSpan, fire: TimeNs, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> Decision:
+    reason, obstacle = exclusions.skip_reason(span.job, span.schedule, fire, now, pause)
     env = env_at(span.schedule, fire) if reason is None else {}
     return Decision(span.job, fire, reason=reason, obstacle=obstacle, env=env)
 
 
-def _share_record(span: Span, decision: Decision, end: TimeNs) -> Decision:
+def _share_record(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:
     """Extend the decision on a fire that can't run to the later fires up to `end`, so that they share one record. The
     newest `INDIVIDUAL_MISSED_RECORDS` fires are left out."""
-    if not span.schedule.arithmetic:
+    if not span.schedule.has_fast_count:
         return _share_counted(span, decision, end)
     total = count_fires(span.job, span.schedule, decision.fire - 1, end)
-    if total <= SINGLE + 1:
+    if total <= INDIVIDUAL_MISSED_RECORDS + 1:
         return decision
-    count = total - SINGLE
+    count = total - INDIVIDUAL_MISSED_RECORDS
     last = _bisect(
         lambda time: count_fires(span.job, span.schedule, decision.fire - 1, time) >= count, decision.fire, end
     )
     return msgspec.structs.replace(decision, last=last, count=count)
 
 
-def _share_counted(span: Span, decision: Decision, end: TimeNs) -> Decision:
+def _share_counted(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:
     """Do the same as `_share_record` for a schedule whose fires have to be counted one by one."""
     fires = [decision.fire]
-    while len(fires) < MAX_WALK:
+    while len(fires) < MAX_COUNTED_FIRES:
         fire = next_fire(span.job, span.schedule, fires[-1])
         if fire is None or fire > end:
             break
         fires.append(fire)
-    count = len(fires) - SINGLE
+    count = len(fires) - INDIVIDUAL_MISSED_RECORDS
     return decision if count <= 1 else msgspec.structs.replace(decision, last=fires[count - 1], count=count)
 
 
@@ -237,7 +240,9 @@ def _bisect(predicate: Callable[[TimeNs], bool], low: TimeNs, high: TimeNs) -> T
     return low
 
 
-def _end_of_reason(span: Span, decision: Decision, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> TimeNs:
+def _end_of_reason(
+    span: BacklogSpan, decision: Decision, now: TimeNs, pause: Pause | None, exclusions: Exclusions
+) -> TimeNs:
     """Return a time up to which this fire's reason applies to all later fires, too."""
     end = span.until
     if decision.reason is Reason.PAUSED:
@@ -245,13 +250,15 @@ def _end_of_reason(span: Span, decision: Decision, now: TimeNs, pause: Pause | N
     if pause is not None and pause.since >= decision.fire:
         end = min(end, pause.since)
     if decision.reason is Reason.EXCLUDED:
-        excluded = exclusions.at(decision.job, decision.fire)
+        excluded = exclusions.find(decision.job, decision.fire)
         return decision.fire if excluded is None else min(end, excluded.until - 1)
-    change = exclusions.change(decision.job, decision.fire)
+    change = exclusions.next_change(decision.job, decision.fire)
     if change is not None:
         end = min(end, change - 1)
     if decision.reason is Reason.OUTSIDE_WINDOW:
         return min(end, now - span.job.catchup.window - 1)
     if decision.reason in (Reason.SUPERSEDED, Reason.NOT_WANTED):
-        return min(end, now - ON_TIME)  # The newest fire may not be superseded, but it never shares a record.
+        return min(
+            end, now - ON_TIME_TOLERANCE_NS
+        )  # The newest fire may not be superseded, but it never shares a record.
     return decision.fire

@@ -11,40 +11,40 @@ import msgspec
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_events, calendar_spans, calendar_zone
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.ical_text import shortened
-from dkronpy.core.schedule.spans import Spans, holiday_days, public_holidays
+from dkronpy.core.schedule.ical_text import strip_nonessential
+from dkronpy.core.schedule.spans import TimeSpans, holiday_days, public_holidays
 from dkronpy.core.schedule.zones import Zone
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 
 # ---- Prepares calendars that users write for storage, and reports what their events exclude.
 
-YEARS_AHEAD: Final = 20
+HOLIDAY_YEARS_AHEAD: Final = 20
 """For how many years ahead public holidays are computed when a calendar is written."""
-MAX_TEXT: Final = 95_000
+MAX_STORED_ICALENDAR_BYTES: Final = 95_000
 """This leaves room in a calendar's record for its previous revision."""
-MAX_CALENDAR: Final = 190_000
-MAX_SHOWN: Final = 3
+MAX_CALENDAR_BYTES: Final = 190_000
+MAX_SHOWN_EVENTS: Final = 3
 
 
-def prepared(calendar: Calendar, now: TimeNs) -> Calendar:
+def prepare_calendar(calendar: Calendar, now: TimeNs) -> Calendar:
     """Return the calendar as servers store it: with the dates of its public holidays, starting with the year before
     `now`. A long iCalendar text keeps only what says when its events are.
 
     Raises ScheduleError if any part of the calendar is invalid."""
     year = datetime.fromtimestamp(now // SECOND, UTC).year
-    days = holiday_days(calendar.holidays, range(year - 1, year + YEARS_AHEAD)) if calendar.holidays else ()
+    days = holiday_days(calendar.holidays, range(year - 1, year + HOLIDAY_YEARS_AHEAD)) if calendar.holidays else ()
     calendar = msgspec.structs.replace(calendar, holiday_days=days)
     calendar_spans(calendar, "")  # Only called to validate the calendar.
-    if _json_size(calendar.icalendar) > MAX_TEXT:
-        calendar = msgspec.structs.replace(calendar, icalendar=shortened(calendar.icalendar))
-        if (size := _json_size(calendar.icalendar)) > MAX_TEXT:
+    if _json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
+        calendar = msgspec.structs.replace(calendar, icalendar=strip_nonessential(calendar.icalendar))
+        if (size := _json_size(calendar.icalendar)) > MAX_STORED_ICALENDAR_BYTES:
             raise ScheduleError(
-                f"the times of the events take {size // 1000} kB, but at most {MAX_TEXT // 1000} kB are stored: remove "
+                f"the times of the events take {size // 1000} kB, but at most {MAX_STORED_ICALENDAR_BYTES // 1000} kB are stored: remove "
                 "old events, or split the file into several calendars",
                 "icalendar",
             )
-    if _json_size(calendar) > MAX_CALENDAR:
-        raise ScheduleError(f"the calendar is larger than {MAX_CALENDAR // 1000} kB: split it into several", "")
+    if _json_size(calendar) > MAX_CALENDAR_BYTES:
+        raise ScheduleError(f"the calendar is larger than {MAX_CALENDAR_BYTES // 1000} kB: split it into several", "")
     return calendar
 
 
@@ -52,20 +52,20 @@ def _json_size(value: object) -> int:
     return len(msgspec.json.encode(value))
 
 
-def coverage(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], list[str]]:
+def summarize_events(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], list[str]]:
     """Return the number of events in a calendar and those that begin next after `now`, as JSON values. Also return
     warnings if the events exclude less than the user may expect."""
     zone = calendar_zone(calendar, "")
     events = calendar_events(calendar, "")
     upcoming: list[tuple[TimeNs, TimeNs, str]] = []
     running = False
-    for event in events.covering:
-        running = running or any(span.until(now) is not None for span in event.spans)
-        if starts := [start for span in event.spans if (start := span.change(now)) is not None]:
+    for event in events.active:
+        running = running or any(span.covered_until(now) is not None for span in event.spans)
+        if starts := [start for span in event.spans if (start := span.next_change(now)) is not None]:
             start = min(starts)
-            upcoming.append((start, max(span.until(start) or start for span in event.spans), event.summary))
+            upcoming.append((start, max(span.covered_until(start) or start for span in event.spans), event.summary))
     warnings: list[str] = []
-    if not events.covering:
+    if not events.active:
         warnings.append("no event excludes anything: each one is cancelled, marked as free time, or has no duration")
     elif not upcoming and not running:
         warnings.append("all events have ended, so they exclude nothing: load a newer file")
@@ -76,18 +76,18 @@ def coverage(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], list[str]
         )
     shown = [
         {"start": zone.at(start).isoformat(), "end": zone.at(end).isoformat(), "summary": summary}
-        for start, end, summary in sorted(upcoming)[:MAX_SHOWN]
+        for start, end, summary in sorted(upcoming)[:MAX_SHOWN_EVENTS]
     ]
-    return {"count": len(events.covering), "next": shown}, warnings
+    return {"count": len(events.active), "next": shown}, warnings
 
 
 # ---- Lists the times that a calendar excludes, with the names of their holidays and events.
 
-AHEAD: Final = 366 * DAY
-MAX_STEPS: Final = 10_000
+LISTING_HORIZON_NS: Final = 366 * DAY
+MAX_SEARCHED_SPANS: Final = 10_000
 
 
-class ExcludedTime(msgspec.Struct, frozen=True, gc=False):
+class ExcludedPeriod(msgspec.Struct, frozen=True, gc=False):
     """An uninterrupted period, in the calendar's time zone. `summary` names its holidays and events."""
 
     start: str
@@ -95,7 +95,7 @@ class ExcludedTime(msgspec.Struct, frozen=True, gc=False):
     summary: str
 
 
-def excluded_times(calendar: Calendar, now: TimeNs, count: int) -> tuple[str, list[ExcludedTime]]:
+def list_excluded_periods(calendar: Calendar, now: TimeNs, count: int) -> tuple[str, list[ExcludedPeriod]]:
     """Return the calendar's time zone, and the first `count` periods of the coming year that it excludes. A period that
     has already begun is shown from today on.
 
@@ -104,29 +104,29 @@ def excluded_times(calendar: Calendar, now: TimeNs, count: int) -> tuple[str, li
     today = zone.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
     begin = round(today.timestamp()) * SECOND
     names = _EventNames(calendar, zone, today.year)
-    excluded: list[ExcludedTime] = []
-    for start, end in _merge_spans(calendar_spans(calendar, ""), begin, now + AHEAD):
+    excluded: list[ExcludedPeriod] = []
+    for start, end in _merge_spans(calendar_spans(calendar, ""), begin, now + LISTING_HORIZON_NS):
         if len(excluded) == count:
             break
         if end > now:
             summary = names.between(start, end)
-            excluded.append(ExcludedTime(zone.at(start).isoformat(), zone.at(end).isoformat(), summary))
+            excluded.append(ExcludedPeriod(zone.at(start).isoformat(), zone.at(end).isoformat(), summary))
     return zone.name, excluded
 
 
-def _merge_spans(spans: tuple[Spans, ...], after: TimeNs, before: TimeNs) -> Iterator[tuple[TimeNs, TimeNs]]:
+def _merge_spans(spans: tuple[TimeSpans, ...], after: TimeNs, before: TimeNs) -> Iterator[tuple[TimeNs, TimeNs]]:
     """Yield the (start, end) of each period that any of the spans covers and that begins in [after, before)."""
     time, start = after, after
-    for _ in range(MAX_STEPS):
+    for _ in range(MAX_SEARCHED_SPANS):
         if time >= before:
             break
-        ends = [end for span in spans if (end := span.until(time)) is not None]
+        ends = [end for span in spans if (end := span.covered_until(time)) is not None]
         if ends:
             time = max(ends)
             continue
         if time > start:
             yield start, time
-        changes = [change for span in spans if (change := span.change(time)) is not None]
+        changes = [change for span in spans if (change := span.next_change(time)) is not None]
         if not changes:
             return
         time = start = min(changes)
@@ -140,7 +140,7 @@ class _EventNames:
     def __init__(self, calendar: Calendar, zone: Zone, year: int) -> None:
         self._zone = zone
         self._holidays = public_holidays(calendar.holidays, range(year, year + 2)) if calendar.holidays else {}
-        self._events = calendar_events(calendar, "").covering if calendar.icalendar else ()
+        self._events = calendar_events(calendar, "").active if calendar.icalendar else ()
 
     def between(self, start: TimeNs, end: TimeNs) -> str:
         """Return the names of the holidays and events between two times, separated by commas."""
@@ -151,6 +151,6 @@ class _EventNames:
         return ", ".join(dict.fromkeys(names))
 
 
-def _overlaps(spans: Iterable[Spans], start: TimeNs, end: TimeNs) -> bool:
+def _overlaps(spans: Iterable[TimeSpans], start: TimeNs, end: TimeNs) -> bool:
     """Return whether any of the spans covers a part of [start, end)."""
-    return any(span.until(start) is not None or (span.change(start) or end) < end for span in spans)
+    return any(span.covered_until(start) is not None or (span.next_change(start) or end) < end for span in spans)

@@ -13,36 +13,37 @@ from dataclasses import dataclass, field
 import msgspec
 
 from dkronpy.core.model.calendar import CalendarRecord
-from dkronpy.core.model.job import Early, Edit, Job, JobState
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import EarlyFires, JobState
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.model.runs.figures import RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.backlog import cut
-from dkronpy.core.planner.timing.exclusions import early_fires, pack
-from dkronpy.core.planner.timing.fires import compiled, count_fires, next_fire
+from dkronpy.core.planner.timing.backlog import split_by_definition
+from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
+from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.units import SECOND, TimeNs
 
-TOLERANCE = 2 * SECOND
+MAX_CLOCK_SKEW_NS = 2 * SECOND
 """Clocks that differ by no more than this count as equal. The leader just waits for such a time to arrive."""
-MARGIN = 60 * SECOND
+REWIND_MARGIN_NS = 60 * SECOND
 """How far before the present the cursor is set back, because some time has passed since the clock was corrected."""
-MAX_EARLY = 1_000_000
+MAX_EARLY_FIRES = 1_000_000
 """How many early fires of a job are remembered: twelve days of a job that runs every second."""
 _OVERLAP_REASONS = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
 """Reasons for skipping fires while others run. A record for several skipped fires may cover some that ran."""
 
 
 @dataclass
-class Correction:
+class JobCorrection:
     """The changes to one job: its state, its runs in the store and its records in the history (None: deleted)."""
 
     state: JobState
     runs: dict[int, Run | None] = field(default_factory=dict)
-    records: dict[Key, Execution | None] = field(default_factory=dict)
-    early: int = 0
+    records: dict[ExecutionKey, Execution | None] = field(default_factory=dict)
+    early_count: int = 0
     """The number of fires that ran before they were due."""
 
 
@@ -54,11 +55,11 @@ def correct_job(
     records: Iterable[Execution],
     cursor: Cursor,
     now: TimeNs,
-) -> Correction:
+) -> JobCorrection:
     """Return the changes to one job for a cursor that is set back to just before `now`. `timeline` has the job's
     definitions with the time from which each applied. `runs` are its runs in the store, and `records` its executions in
     the history that reach beyond `rewind_time(now)`."""
-    correction, rewind_to = Correction(state), rewound(now)
+    correction, rewind_to = JobCorrection(state), rewind_time(now)
     skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
     # A backlog may still include fires that ran early and are due by now, so no known early fire is dropped.
     ran = {*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)}
@@ -76,10 +77,10 @@ def correct_job(
     # An interrupted correction has already stored the early fires, and deleted some records that they are derived from.
     if early is None or early.commit != cursor.commit:
         undecided = ((max(sweep.start, state.decided) + 1, sweep.to) for sweep in cursor.sweeps)
-        ran.update(_fires_that_ran(timeline, rewind_to - 1, cursor.after(name), [*skipped_ranges, *undecided]))
+        ran.update(_fires_that_ran(timeline, rewind_to - 1, cursor.decided_until(name), [*skipped_ranges, *undecided]))
         is_affected = ran or skipped_ranges or any(since > now for since, _ in timeline)
-        early = Early(cursor.commit, now, pack(sorted(ran)[:MAX_EARLY])) if is_affected else None
-        correction.early = sum(fire > now for fire in ran)
+        early = EarlyFires(cursor.commit, now, pack_fires(sorted(ran)[:MAX_EARLY_FIRES])) if is_affected else None
+        correction.early_count = sum(fire > now for fire in ran)
     correction.state = _correct_state(msgspec.structs.replace(state, early=early), now)
     return correction
 
@@ -93,7 +94,7 @@ def correction_time(
     rewind_to = min(begun, default=None)
     if rewind_to is not None:
         return rewind_to
-    return now if max(cursor.time, *edit_times, 0) > now + TOLERANCE else None
+    return now if max(cursor.time, *edit_times, 0) > now + MAX_CLOCK_SKEW_NS else None
 
 
 def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
@@ -107,7 +108,7 @@ def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit])
 def _is_wrong(execution: Execution, rewind_to: TimeNs, now: TimeNs) -> bool:
     """Return whether the wrong clock caused this record: it says that a fire which is not due yet waits or did not run,
     or that a fire was missed since `rewind_to`."""
-    if execution.trigger is not Trigger.SCHEDULE or (execution.state.ran and not execution.waits):
+    if execution.trigger is not Trigger.SCHEDULE or (execution.state.may_have_run and not execution.is_waiting):
         return False
     if execution.count > 1 and execution.reason in _OVERLAP_REASONS:
         return False
@@ -136,13 +137,13 @@ def _fires_that_ran(
     ranges = merge_ranges(skipped_ranges)
     starts = [start for start, _ in ranges]
     count = 0
-    for job, low, high in cut([(after, until)], timeline) if after < until else ():
+    for job, low, high in split_by_definition([(after, until)], timeline) if after < until else ():
         try:
-            schedule = compiled(job)
+            schedule = compile_schedule(job)
         except ScheduleError:
             continue
         fire = next_fire(job, schedule, low)
-        while fire is not None and fire <= high and count < MAX_EARLY:
+        while fire is not None and fire <= high and count < MAX_EARLY_FIRES:
             index = bisect_right(starts, fire) - 1
             if index >= 0 and fire <= ranges[index][1]:
                 fire = next_fire(job, schedule, ranges[index][1])
@@ -179,7 +180,7 @@ def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], r
     if record.fire >= rewind_to or job is None:
         return None
     try:
-        count = count_fires(job, compiled(job), record.fire - 1, rewind_to - 1)
+        count = count_fires(job, compile_schedule(job), record.fire - 1, rewind_to - 1)
     except ScheduleError:
         return None
     return msgspec.structs.replace(
@@ -189,7 +190,7 @@ def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], r
 
 def _correct_state(state: JobState, now: TimeNs) -> JobState:
     """Return the state with nothing decided since the cursor's new time."""
-    adopting, rewind_to = state.adopting, rewound(now)
+    adopting, rewind_to = state.adopting, rewind_time(now)
     return msgspec.structs.replace(
         without_future_runs(state, now),
         decided=min(state.decided, rewind_to - 1),
@@ -215,11 +216,11 @@ def _clamp(time: TimeNs | None, now: TimeNs) -> TimeNs | None:
     return None if time is None else min(time, now)
 
 
-def _clamp_summary(summary: RunMark | None, now: TimeNs) -> RunMark | None:
+def _clamp_summary(summary: ExecutionSummary | None, now: TimeNs) -> ExecutionSummary | None:
     return None if summary is None else msgspec.structs.replace(summary, finished=min(summary.finished, now))
 
 
-def corrected_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
+def correct_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
     """Return the edits that lie in the future, by their old `since`. They apply from `now` on, in the same order."""
     future = [edit for edit in edits if edit.since > now]
     before = max((edit.since for edit in edits if edit.since <= now), default=0)
@@ -247,21 +248,21 @@ def _with_since(job: Job, since: TimeNs, now: TimeNs) -> Job:
     return msgspec.structs.replace(job, since=since, created=since if job.created > now else job.created)
 
 
-def rewound(now: TimeNs) -> TimeNs:
+def rewind_time(now: TimeNs) -> TimeNs:
     """Return the time from which fires are decided again."""
-    return now - MARGIN
+    return now - REWIND_MARGIN_NS
 
 
-def rewound_cursor(cursor: Cursor, now: TimeNs) -> Cursor:
+def rewind_cursor(cursor: Cursor, now: TimeNs) -> Cursor:
     """Return the cursor to store after all jobs were corrected. Its backlogs (sweeps) end before its new time."""
-    rewind_to = rewound(now)
+    rewind_to = rewind_time(now)
     if cursor.time < rewind_to:
         return msgspec.structs.replace(cursor, commit=cursor.commit + 1)
     sweeps = (msgspec.structs.replace(sweep, to=min(sweep.to, rewind_to - 1)) for sweep in cursor.sweeps)
     return Cursor(rewind_to, "", cursor.commit + 1, tuple(sweep for sweep in sweeps if sweep.start <= sweep.to))
 
 
-def corrected_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
+def correct_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
     """Return the calendar with revisions that lie in the future applying from now on, in the same order."""
     revisions = [revision for revision in record.revisions if revision.since <= now]
     for revision in record.revisions[len(revisions) :]:
@@ -270,6 +271,6 @@ def corrected_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
     return CalendarRecord(tuple(revisions))
 
 
-def corrected_pause(pause: Pause, now: TimeNs) -> Pause:
+def correct_pause(pause: Pause, now: TimeNs) -> Pause:
     """Return the pause with a beginning or end that lies in the future moved to now."""
     return msgspec.structs.replace(pause, since=min(pause.since, now), until=min(pause.until, now))

@@ -11,12 +11,19 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.planner.timing.backlog import Settled, Span, cut, definitions, owed_ranges
-from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.planner.timing.backlog import (
+    BacklogSpan,
+    DecidedFires,
+    definition_timeline,
+    find_undecided_ranges,
+    split_by_definition,
+)
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
-from dkronpy.core.planner.timing.fires import Timeline, compiled, next_fire
+from dkronpy.core.planner.timing.fires import FireTimeline, compile_schedule, next_fire
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import TimeNs
@@ -26,14 +33,14 @@ log = logging.getLogger(__name__)
 _EMPTY_STATE = JobState()
 
 
-class Backlog(msgspec.Struct):
+class JobBacklog(msgspec.Struct):
     """A job with undecided past fires or unadopted edits. `adopted` is its definition before the `edits`."""
 
     adopted: Job | None
     edits: list[Edit]
 
 
-class Definitions:
+class JobDefinitions:
     """The jobs as the leader schedules them. `cursor` and `states` already include the commit that is under way."""
 
     def __init__(self, cursor: Cursor, states: Mapping[str, JobState]) -> None:
@@ -45,8 +52,8 @@ class Definitions:
         self.states: dict[str, JobState] = dict(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
-        self.timeline = Timeline()
-        self.backlogs: dict[str, Backlog] = {}
+        self.timeline = FireTimeline()
+        self.backlogs: dict[str, JobBacklog] = {}
         self.upcoming_edits: dict[str, deque[Edit]] = {}
         """Edits that do not apply yet, by job. They lie in the future if the clock of the server that wrote them is
         ahead."""
@@ -57,9 +64,9 @@ class Definitions:
 
     def current(self, name: str) -> Job | None:
         """Return the definition that applies now, even if it still waits for its adoption."""
-        return self.backlogs[name].edits[-1].job if self.is_edited(name) else self.jobs.get(name)
+        return self.backlogs[name].edits[-1].job if self.has_unadopted_edit(name) else self.jobs.get(name)
 
-    def is_edited(self, name: str) -> bool:
+    def has_unadopted_edit(self, name: str) -> bool:
         """Return whether an edit of the job applies now and waits for its adoption."""
         return name in self.backlogs and len(self.backlogs[name].edits) > 0
 
@@ -75,7 +82,7 @@ class Definitions:
         if schedule is None or (job.ephemeral and self.state(job.name).spent):
             self.timeline.remove(job.name)
             return
-        self.timeline.put(job, schedule, max(self.cursor.after(job.name), job.since))
+        self.timeline.put(job, schedule, max(self.cursor.decided_until(job.name), job.since))
 
     def forget(self, name: str) -> None:
         """Stop scheduling a deleted job."""
@@ -90,43 +97,45 @@ class Definitions:
         if (known := self.timeline.schedule(job)) is not None:
             return known
         try:
-            return compiled(job)
+            return compile_schedule(job)
         except ScheduleError as error:
             log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
             return None
 
-    def adoption(self, name: str) -> list[Edit]:
+    def edits_to_adopt(self, name: str) -> list[Edit]:
         """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
         edits, adoption = self.backlogs[name].edits, self.state(name).adopting
         return edits if adoption is None else [edit for edit in edits if edit.since <= adoption.since]
 
-    def spans(self, name: str, edits: Sequence[Edit]) -> list[Span]:
+    def backlog_spans(self, name: str, edits: Sequence[Edit]) -> list[BacklogSpan]:
         """Return the time spans of the job's undecided fires, oldest first, given the `edits` to adopt next."""
         adopted = self.backlogs[name].adopted
         spans = self._spans_before_creation(name, edits)
-        if adopted is None and len(edits) == 1 and self.cursor.after(name) <= edits[0].since:
+        if adopted is None and len(edits) == 1 and self.cursor.decided_until(name) <= edits[0].since:
             return spans  # This is a new job, the most common kind of edit.
         state = self.state(name)
-        parts = cut(owed_ranges(name, self.cursor, state, edits), definitions(adopted, edits))
+        parts = split_by_definition(
+            find_undecided_ranges(name, self.cursor, state, edits), definition_timeline(adopted, edits)
+        )
         if not parts:
             return spans
-        settled, early = self.settled(name, edits), early_fires(state)
+        settled, early = self.decided_fires(name, edits), early_fires(state)
         for job, after, until in _split_at(early[-1], parts) if early else parts:
             schedule = self.schedule(job)
             fire = None if schedule is None else next_fire(job, schedule, after)
             if schedule is not None and fire is not None and fire <= until:
                 already_decided = settled
                 if job is adopted:
-                    already_decided = Settled(early=early) if early and after < early[-1] else None
-                if already_decided is not None and not already_decided.any_in(after, until):
+                    already_decided = DecidedFires(early=early) if early and after < early[-1] else None
+                if already_decided is not None and not already_decided.has_any_in(after, until):
                     already_decided = None  # Only the fires of a span without exceptions can share a record.
-                spans.append(Span(job, schedule, after, until, already_decided))
+                spans.append(BacklogSpan(job, schedule, after, until, already_decided))
         return sorted(spans, key=lambda span: span.until)
 
-    def _spans_before_creation(self, name: str, edits: Sequence[Edit]) -> list[Span]:
+    def _spans_before_creation(self, name: str, edits: Sequence[Edit]) -> list[BacklogSpan]:
         """Return the spans of a new job's fires from before its creation. An `@after` schedule may start late, so its
         fire still counts within that grace period, whatever a deleted job of the same name ran."""
-        spans: list[Span] = []
+        spans: list[BacklogSpan] = []
         previous, adoption, deleted_at = self.backlogs[name].adopted, self.state(name).adopting, 0
         for edit in edits:
             job, since = edit.job, edit.since
@@ -136,26 +145,28 @@ class Definitions:
                 fire = next_fire(job, schedule, after)
                 if fire is not None and fire <= since and (adoption is None or adoption.decided < since):
                     spans.append(
-                        Span(job, schedule, after, since, self.settled(name, edits) if fire > deleted_at else None)
+                        BacklogSpan(
+                            job, schedule, after, since, self.decided_fires(name, edits) if fire > deleted_at else None
+                        )
                     )
             previous = job
             if job is None:
                 deleted_at = since
         return spans
 
-    def settled(self, name: str, edits: Sequence[Edit]) -> Settled | None:
+    def decided_fires(self, name: str, edits: Sequence[Edit]) -> DecidedFires | None:
         """Return which fires after the first of these edits are decided already, or None if there are none. The adopted
         definition was scheduled up to the cursor, apart from the backlogs in `Cursor.sweeps`."""
         old, state = self.backlogs[name].adopted, self.state(name)
         if not edits:
             return None
-        since, until = edits[0].since, self.cursor.after(name)
+        since, until = edits[0].since, self.cursor.decided_until(name)
         schedule = None if old is None or until <= since else self.schedule(old)
         early = early_fires(state)
         if schedule is None and not state.settled and not early:
             return None
         undecided = tuple((max(sweep.start, state.decided), sweep.to) for sweep in self.cursor.sweeps)
-        return Settled(old, schedule, since, until, undecided, frozenset(state.settled), early)
+        return DecidedFires(old, schedule, since, until, undecided, frozenset(state.settled), early)
 
     def _update_dependents(self, old: Job | None, new: Job | None) -> None:
         if old is not None:
@@ -179,7 +190,7 @@ class Definitions:
             until = now if adoption is None else max(now, adoption.since)
             while edits and edits[0].since <= until:
                 self._update_dependents(self.current(name), edits[0].job)
-                backlog = self.backlogs.setdefault(name, Backlog(self.jobs.get(name), []))
+                backlog = self.backlogs.setdefault(name, JobBacklog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())
                 # The adoption decides the old definition's remaining fires, so the timeline must not.
                 self.timeline.remove(name)
@@ -188,7 +199,7 @@ class Definitions:
 
     def has_future_edits(self, now: TimeNs) -> bool:
         """Return whether a server whose clock is ahead of the others' has written an edit."""
-        return any(edits[-1].since > now + TOLERANCE for edits in self.upcoming_edits.values())
+        return any(edits[-1].since > now + MAX_CLOCK_SKEW_NS for edits in self.upcoming_edits.values())
 
     def awaits_edit(self, name: str, at: TimeNs) -> bool:
         """Return whether a trigger for this time has to wait for the definition that applies then."""
@@ -197,30 +208,30 @@ class Definitions:
         )
 
     @property
-    def adopting(self) -> bool:
+    def has_pending_adoption(self) -> bool:
         """Whether an edit of a scheduled job waits for its adoption. Meanwhile the cursor must not move: the adoption
         knows which fires are decided because the adopted definition was scheduled up to the cursor."""
         return any(backlog.adopted is not None and backlog.edits for backlog in self.backlogs.values())
 
-    def sweep(self, horizon: TimeNs) -> Iterator[None]:
+    def create_sweep(self, horizon: TimeNs) -> Iterator[None]:
         """Move the fires before the horizon into a `Sweep`, and create the backlogs of the jobs that have such fires.
 
         This yields after each job, because a leader that is unresponsive for all of them would be replaced."""
-        head = self.timeline.head()
+        head = self.timeline.peek()
         if head is not None and head[0] < horizon:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
             self.cursor = msgspec.structs.replace(
                 self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep)
             )
-            entries, self.timeline = self.timeline.entries(), Timeline()
+            entries, self.timeline = self.timeline.entries(), FireTimeline()
             for job, schedule in entries:
-                self.timeline.put(job, schedule, max(self.cursor.after(job.name), job.since))
+                self.timeline.put(job, schedule, max(self.cursor.decided_until(job.name), job.since))
                 yield
         if self.cursor.sweeps:
             for name, job in self.jobs.items():
-                self.backlogs[name] = Backlog(job, [])
-                if not self.spans(name, ()):
+                self.backlogs[name] = JobBacklog(job, [])
+                if not self.backlog_spans(name, ()):
                     del self.backlogs[name]
                 yield
 

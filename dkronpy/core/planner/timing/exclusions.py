@@ -14,14 +14,15 @@ from itertools import accumulate
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Obstacle, Reason
-from dkronpy.core.model.runs.explanation import excluder
-from dkronpy.core.planner.timing.fires import lateness, next_fire
+from dkronpy.core.model.runs.explanation import describe_exclusion
+from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
-from dkronpy.core.schedule.calendar_events import Events, parse_events
-from dkronpy.core.schedule.spans import RecurringSpans, Spans, fixed_spans, parse_days
+from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
+from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
 from dkronpy.core.values.units import TimeNs
 
@@ -32,7 +33,7 @@ log = logging.getLogger(__name__)
 # They are stored packed: a day of a job that runs every second takes about a hundred bytes.
 
 
-def pack(fires: Iterable[TimeNs]) -> bytes:
+def pack_fires(fires: Iterable[TimeNs]) -> bytes:
     """Pack the distinct times. The gaps between them repeat, so they compress well."""
     ordered = sorted(set(fires))
     gaps = array("q", (time - before for before, time in zip([0, *ordered], ordered, strict=False)))
@@ -42,7 +43,7 @@ def pack(fires: Iterable[TimeNs]) -> bytes:
 
 
 @functools.lru_cache(maxsize=1024)
-def unpack(packed: bytes) -> Sequence[TimeNs]:
+def unpack_fires(packed: bytes) -> Sequence[TimeNs]:
     """Return the times, oldest first."""
     gaps = array("q")
     if packed:
@@ -54,10 +55,10 @@ def unpack(packed: bytes) -> Sequence[TimeNs]:
 
 def early_fires(state: JobState) -> Sequence[TimeNs]:
     """Return the job's early fires, oldest first."""
-    return () if state.early is None else unpack(state.early.fires)
+    return () if state.early is None else unpack_fires(state.early.fires)
 
 
-def among(fires: Sequence[TimeNs], fire: TimeNs) -> bool:
+def contains_fire(fires: Sequence[TimeNs], fire: TimeNs) -> bool:
     """Return whether the sorted `fires` include this fire."""
     index = bisect_left(fires, fire)
     return index < len(fires) and fires[index] == fire
@@ -65,20 +66,20 @@ def among(fires: Sequence[TimeNs], fire: TimeNs) -> bool:
 
 # ---- Fires that calendars and blackouts exclude. An excluded fire is recorded as skipped.
 
-MAX_STEPS: Final = 1000
+MAX_SKIPPED_SPANS: Final = 1000
 """How many excluded spans a search for the next fire skips before it gives up."""
 
 
 @dataclass(frozen=True, slots=True)
-class Excluded:
+class Exclusion:
     """The calendar that excludes a fire, or "" for a blackout of the job. It excludes all fires before `until`."""
 
     calendar: str
     until: TimeNs
 
     @property
-    def by(self) -> str:
-        return excluder(self.calendar)
+    def description(self) -> str:
+        return describe_exclusion(self.calendar)
 
 
 @dataclass(frozen=True)
@@ -98,18 +99,18 @@ class Exclusions:
             )
         )
 
-    def at(self, job: Job, fire: TimeNs) -> Excluded | None:
+    def find(self, job: Job, fire: TimeNs) -> Exclusion | None:
         """Return what excludes a fire of the job at this time, if anything."""
         if not (job.calendars or job.blackouts or self._global_calendars):
             return None
         for calendar, spans, end in self._applicable_spans(job, fire):
             for span in spans:
-                until = span.until(fire)
+                until = span.covered_until(fire)
                 if until is not None:
-                    return Excluded(calendar, until if end is None else min(until, end))
+                    return Exclusion(calendar, until if end is None else min(until, end))
         return None
 
-    def change(self, job: Job, after: TimeNs) -> TimeNs | None:
+    def next_change(self, job: Job, after: TimeNs) -> TimeNs | None:
         """Return a time after `after` before which no new exclusion of the job begins, or None if there are no
         more."""
         if not (job.calendars or job.blackouts or self._global_calendars):
@@ -119,18 +120,18 @@ class Exclusions:
             change
             for _, spans, _ in self._applicable_spans(job, after)
             for span in spans
-            if (change := span.change(after)) is not None
+            if (change := span.next_change(after)) is not None
         ]
         return min(times, default=None)
 
     def next_fire(self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = ()) -> TimeNs | None:
         """Return the job's first fire after `after` that is not excluded and has not run `early`, if one is
         found."""
-        for _ in range(MAX_STEPS):
+        for _ in range(MAX_SKIPPED_SPANS):
             fire = next_fire(job, schedule, after)
-            while fire is not None and among(early, fire):
+            while fire is not None and contains_fire(early, fire):
                 fire = next_fire(job, schedule, fire)
-            if fire is None or (excluded := self.at(job, fire)) is None:
+            if fire is None or (excluded := self.find(job, fire)) is None:
                 return fire
             after = max(excluded.until - 1, fire)
         return None
@@ -146,17 +147,17 @@ class Exclusions:
             after = fire
         return fires
 
-    def verdict(
+    def skip_reason(
         self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None
     ) -> tuple[Reason | None, Obstacle | None]:
         """Return why a fire can't run at `now`, and what excludes it; (None, None) if it can."""
         if pause is not None and pause.covers(fire):
             return Reason.PAUSED, None
-        if (excluded := self.at(job, fire)) is not None:
+        if (excluded := self.find(job, fire)) is not None:
             return Reason.EXCLUDED, Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
-        return lateness(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), None
+        return too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), None
 
-    def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[Spans, ...], TimeNs | None]]:
+    def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[TimeSpans, ...], TimeNs | None]]:
         """Yield everything that may exclude the job's fires at this time, as (calendar name, its spans, the end of its
         revision). The job's blackouts count as a calendar without a name."""
         if job.blackouts:
@@ -169,7 +170,7 @@ class Exclusions:
             for revision in reversed(record.revisions):
                 if revision.since < time:
                     calendar = revision.calendar
-                    spans: tuple[Spans, ...] = ()
+                    spans: tuple[TimeSpans, ...] = ()
                     if calendar is not None and (calendar.all_jobs or name in job.calendars):
                         spans = _cached_spans(calendar, "" if calendar.timezone else job.timezone, default_zone())
                     # A revision still applies at the time of the next one.
@@ -180,19 +181,19 @@ class Exclusions:
                 yield name, (), None if end is None else end + 1
 
 
-def calendar_spans(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:
+def calendar_spans(calendar: Calendar, timezone: str) -> tuple[TimeSpans, ...]:
     """Return the times that a calendar excludes. `timezone` is the job's. Raises ScheduleError, which names the
     field."""
     zone = calendar_zone(calendar, timezone)
-    spans: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), zone)]
+    spans: list[TimeSpans] = [parse_days((*calendar.days, *calendar.holiday_days), zone)]
     if calendar.icalendar:
         spans += calendar_events(calendar, timezone).spans()
     return (*spans, *blackout_spans(calendar.blackouts, calendar.timezone or timezone))
 
 
-def calendar_events(calendar: Calendar, timezone: str) -> Events:
+def calendar_events(calendar: Calendar, timezone: str) -> CalendarEvents:
     """Return the events of a calendar's iCalendar file. Raises ScheduleError, which names the field."""
-    return parse_events(calendar.icalendar, calendar_zone(calendar, timezone), explicit=bool(calendar.timezone))
+    return parse_events(calendar.icalendar, calendar_zone(calendar, timezone), zone_is_explicit=bool(calendar.timezone))
 
 
 def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
@@ -203,10 +204,10 @@ def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
         raise ScheduleError(str(error), "timezone") from error
 
 
-def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Spans, ...]:
+def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[TimeSpans, ...]:
     """Return the times of blackouts. Raises ScheduleError, which names the field."""
     one_off = [(each.start, each.end) for each in blackouts if each.start is not None and each.end is not None]
-    spans: list[Spans] = [fixed_spans(one_off)] if one_off else []
+    spans: list[TimeSpans] = [fixed_spans(one_off)] if one_off else []
     for index, blackout in enumerate(blackouts):
         if not blackout.schedule:
             continue
@@ -219,7 +220,7 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Span
 
 
 @functools.lru_cache(maxsize=1024)
-def _cached_spans(calendar: Calendar, timezone: str, _default: Zone) -> tuple[Spans, ...]:
+def _cached_spans(calendar: Calendar, timezone: str, _default: Zone) -> tuple[TimeSpans, ...]:
     """Return the calendar's spans, or none if this release can't read it. `_default` is only part of the cache key."""
     try:
         return calendar_spans(calendar, timezone)

@@ -9,11 +9,11 @@ from typing import Final
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
-from dkronpy.core.schedule.base import Part, Several, Shifted
-from dkronpy.core.schedule.hashing import draw
+from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule
+from dkronpy.core.schedule.hashing import hash_in_range
 from dkronpy.core.values.units import SECOND, TimeNs
 
-ON_TIME = SECOND
+ON_TIME_TOLERANCE_NS = SECOND
 """A fire that is decided within this time is on time, whatever the catch-up policy."""
 
 
@@ -23,14 +23,14 @@ _next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
 """By a schedule's `id`: the schedule (so that the id is not reused), a time, and the first fire after that time."""
 
 
-def compiled(job: Job) -> Schedule:
+def compile_schedule(job: Job) -> Schedule:
     """Return the job's schedule, which never fires if the job has none. Raises ScheduleError."""
     hash_seed = job.hash_id or job.name
     if not job.schedules and job.spread < SECOND:  # This is true for nearly all jobs.
         return parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
-    parts: list[Part] = []
+    parts: list[SchedulePart] = []
     if job.schedule or not job.schedules:
-        parts.append(Part(parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)))
+        parts.append(SchedulePart(parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)))
     for index, entry in enumerate(job.schedules):
         try:
             schedule = parse(entry.schedule, entry.timezone or job.timezone, job=hash_seed, hash=job.hash)
@@ -38,24 +38,24 @@ def compiled(job: Job) -> Schedule:
             is_entry_error = error.field != "timezone" or entry.timezone
             field = f"schedules.{index}.{error.field}" if is_entry_error else error.field
             raise ScheduleError(str(error), field) from error
-        parts.append(Part(schedule, entry.env))
+        parts.append(SchedulePart(schedule, entry.env))
     if len(parts) > 1 and any(part.schedule.grace is not None for part in parts):
         raise ScheduleError("@after has its own limit for late starts: put it into a separate job", "schedules")
-    schedule = parts[0].schedule if parts[0].env == {} and len(parts) == 1 else Several(tuple(parts))
+    schedule = parts[0].schedule if parts[0].env == {} and len(parts) == 1 else CombinedSchedule(tuple(parts))
     if job.spread < SECOND:
         return schedule
-    return Shifted(schedule, draw(hash_seed, "spread", job.spread // SECOND) * SECOND)
+    return ShiftedSchedule(schedule, hash_in_range(hash_seed, "spread", job.spread // SECOND) * SECOND)
 
 
 def readable_schedule(job: Job) -> Schedule | None:
     """Return the job's schedule; None if it runs after other jobs, or if this version can't read its schedule."""
     try:
-        return compiled(job) if job.dependency is None else None
+        return compile_schedule(job) if job.dependency is None else None
     except ScheduleError:
         return None
 
 
-def first_after(schedule: Schedule, after: TimeNs) -> TimeNs | None:
+def cached_next_fire(schedule: Schedule, after: TimeNs) -> TimeNs | None:
     """Return the schedule's first fire after a time, if any. The result is cached, because several parts of a server
     ask for a new job's next fire, and jobs with equal schedules share one object and are due at the same time."""
     cached = _next_fire_cache.get(id(schedule))
@@ -70,11 +70,11 @@ def first_after(schedule: Schedule, after: TimeNs) -> TimeNs | None:
 
 def next_fire(job: Job, schedule: Schedule, after: TimeNs) -> TimeNs | None:
     """Return the first fire after `after` that lies within the job's `starts_at` and `expires_at`, if any."""
-    if not job.scheduled:
+    if not job.is_scheduled:
         return None
     if job.starts_at is not None and after < job.starts_at:
         after = job.starts_at - 1
-    fire = first_after(schedule, after)
+    fire = cached_next_fire(schedule, after)
     if fire is None or (job.expires_at is not None and fire > job.expires_at):
         return None
     return fire
@@ -98,7 +98,7 @@ def last_fire(job: Job, schedule: Schedule, after: TimeNs, before: TimeNs) -> Ti
 
 def count_fires(job: Job, schedule: Schedule, after: TimeNs, until: TimeNs) -> int:
     """Return the number of fires in (after, until]."""
-    if not job.scheduled:
+    if not job.is_scheduled:
         return 0
     if job.starts_at is not None:
         after = max(after, job.starts_at - 1)
@@ -107,13 +107,13 @@ def count_fires(job: Job, schedule: Schedule, after: TimeNs, until: TimeNs) -> i
     return schedule.count(after, until) if until > after else 0
 
 
-def lateness(
+def too_late_reason(
     job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, find_newer_fire: Callable[[], TimeNs | None]
 ) -> Reason | None:
     """Return why a fire is too late to run at `now`, or None if it can run. `find_newer_fire` returns the job's next
     fire that can run. An `@after` schedule has its own grace period, which replaces the catch-up window."""
     late = now - fire
-    if late < ON_TIME:
+    if late < ON_TIME_TOLERANCE_NS:
         return None
     grace = schedule.grace
     if late > (job.catchup.window if grace is None else grace):
@@ -129,7 +129,7 @@ def lateness(
     return None
 
 
-class Timeline:
+class FireTimeline:
     """The next fire of every job, ordered by time and job."""
 
     def __init__(self) -> None:
@@ -159,7 +159,7 @@ class Timeline:
         """Remove the job, if it is there."""
         self._jobs.pop(name, None)
 
-    def head(self) -> tuple[TimeNs, str] | None:
+    def peek(self) -> tuple[TimeNs, str] | None:
         """Return the next fire as (time, job)."""
         heap = self._heap
         while heap:

@@ -11,7 +11,7 @@ from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 
 
-def bursts(
+def count_fires_by_interval(
     job: Job, schedule: Schedule, exclusions: Exclusions, start: TimeNs, end: TimeNs, unit: DurationNs = MINUTE
 ) -> Iterator[tuple[int, int]]:
     """Yield the job's fires in [start, end) in groups, as (time of the first fire, number of fires).
@@ -20,7 +20,7 @@ def bursts(
     yields a count of 0, so that the caller regains control after a small amount of work."""
     fire = next_fire(job, schedule, start - 1)
     while fire is not None and fire < end:
-        if (excluded := exclusions.at(job, fire)) is not None:
+        if (excluded := exclusions.find(job, fire)) is not None:
             yield fire, 0
             fire = next_fire(job, schedule, max(excluded.until - 1, fire))
             continue
@@ -30,6 +30,6 @@ def bursts(
             yield fire, 1
             fire = following
         else:
-            stop = min(stop, exclusions.change(job, fire) or stop)
+            stop = min(stop, exclusions.next_change(job, fire) or stop)
             yield fire, count_fires(job, schedule, fire - 1, stop - 1)
             fire = next_fire(job, schedule, stop - 1)

@@ -14,21 +14,21 @@ from urllib.parse import parse_qs
 
 from aiohttp import web
 
-from dkronpy.api.auth.callers import note_refusal
-from dkronpy.api.auth.links import PAGE_HEADERS, TAKE
+from dkronpy.api.auth.callers import audit_refusal
+from dkronpy.api.auth.links import ACKNOWLEDGE_LINK_PATH, PAGE_HEADERS
 from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.requests import URLENCODED, read_body
-from dkronpy.api.base.responses import PROBLEM_JSON, problem
+from dkronpy.api.base.responses import PROBLEM_JSON, to_problem
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, TimeNs, show_span
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.core.values.units import SECOND, TimeNs, format_approximate_duration
 from dkronpy.features.alerts.api.silences import SilenceCache
-from dkronpy.features.alerts.model.silence import MAX_PERSON, TAKEN_FOR, TakeSpec
-from dkronpy.features.alerts.store.silences import Silences, trouble_since
+from dkronpy.features.alerts.model.silence import DEFAULT_ACKNOWLEDGE_DURATION_NS, MAX_USER_NAME_CHARS, AcknowledgeSpec
+from dkronpy.features.alerts.store.silences import SilenceWriter, failing_since
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
+from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
 
@@ -57,9 +57,7 @@ _FORM_TEMPLATE: Final = """<form method="post">
 <label>Your name<input name="name" maxlength="{most}" autocomplete="name"></label>
 <button>{button}</button>
 </form>"""
-_EFFECT_TEXT: Final = (
-    f"Reminders stop. If it is still broken after {show_span(TAKEN_FOR / SECOND)}, everybody hears of it again."
-)
+_EFFECT_TEXT: Final = f"Reminders stop. If it is still broken after {format_approximate_duration(DEFAULT_ACKNOWLEDGE_DURATION_NS / SECOND)}, everybody hears of it again."
 _NameForm = Annotated[bytes, InBody(object_of(name=STRING), read_body, media_type=URLENCODED)]
 _PageOrProblem = Annotated[web.Response, MediaTypes({"text/html": STRING, PROBLEM_JSON: schema_ref("Problem")})]
 _LINK_ERRORS: Final[dict[int, object]] = {
@@ -69,17 +67,21 @@ _LINK_ERRORS: Final[dict[int, object]] = {
 
 
 @dataclass(eq=False, repr=False)
-class TakePageRoutes(ContextResource, tag="notifications"):
-    _silences: Silences
+class AcknowledgePageRoutes(ContextResource, tag="notifications"):
+    _silences: SilenceWriter
     _active: SilenceCache
 
-    @route(f"GET {TAKE}", Need.NOTHING, responses=_LINK_ERRORS)
+    @route(f"GET {ACKNOWLEDGE_LINK_PATH}", Permission.NOTHING, responses=_LINK_ERRORS)
     async def ask_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
         """The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no
         token."""
         return await self.use_take_link(request, job, token, form)
 
-    @route(f"POST {TAKE}", Need.NOTHING, responses=_LINK_ERRORS | dict.fromkeys((400, 409, 503, 507), _PageOrProblem))
+    @route(
+        f"POST {ACKNOWLEDGE_LINK_PATH}",
+        Permission.NOTHING,
+        responses=_LINK_ERRORS | dict.fromkeys((400, 409, 503, 507), _PageOrProblem),
+    )
     async def use_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
         """Take the failure for 4 hours. Needs no token.
 
@@ -90,27 +92,27 @@ class TakePageRoutes(ContextResource, tag="notifications"):
         503: The store is unavailable.
         507: The store is full."""
         try:
-            link = self._silences.opened(job, token)
+            link = self._silences.verify_link(job, token)
             if request.method != "POST":
                 return self._render_form(job)
             by = f"{_parse_name(form) or 'somebody'} (via {link.channel})"
-            await self._silences.take(job, TakeSpec(), by=by)
-        except LinkNotFound:
-            note_refusal(self._auditor, self._mirror, request, 404)
+            await self._silences.acknowledge(job, AcknowledgeSpec(), by=by)
+        except LinkNotFoundError:
+            audit_refusal(self._auditor, self._mirror, request, 404)
             return _render_page("This link does not work", "Check that it is complete.", status=404)
-        except LinkExpired as error:
+        except LinkExpiredError as error:
             return _render_page("Nothing to take", str(error), status=410)
         except (JobError, StoreError) as error:
             log.warning("a failure could not be taken: %s", error, extra={"job": job})
-            return _render_page(f"You have not taken {job}", "Go back and try again.", status=problem(error).status)
+            return _render_page(f"You have not taken {job}", "Go back and try again.", status=to_problem(error).status)
         return _render_page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
 
     def _render_form(self, job: str) -> web.Response:
         state, now = state_of(self._mirror, job), self._now()
-        since, acknowledgement = trouble_since(state) or now, self._active.get().taker(job)
+        since, acknowledgement = failing_since(state) or now, self._active.get().acknowledgement(job)
         return _render_page(
-            f"{job} {'keeps failing' if state.flaps else 'is broken'}",
-            f"It began {_format_age(since, now)} ago, at {rfc3339(since)[:16].replace('T', ' ')} UTC.",
+            f"{job} {'keeps failing' if state.is_flapping else 'is broken'}",
+            f"It began {_format_age(since, now)} ago, at {format_rfc3339(since)[:16].replace('T', ' ')} UTC.",
             "Nobody has taken it."
             if acknowledgement is None
             else f"{acknowledgement.by} took it {_format_age(acknowledgement.since, now)} ago.",
@@ -124,16 +126,16 @@ def _render_page(title: str, *paragraphs: str, button: str = "", status: int = 2
         title=escape(title),
         style=_STYLE,
         text="\n".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs),
-        form=_FORM_TEMPLATE.format(most=MAX_PERSON, button=button) if button else "",
+        form=_FORM_TEMPLATE.format(most=MAX_USER_NAME_CHARS, button=button) if button else "",
     )
     return web.Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
 
 
 def _format_age(time: TimeNs, now: TimeNs) -> str:
-    return show_span(max((now - time) // SECOND, 1))
+    return format_approximate_duration(max((now - time) // SECOND, 1))
 
 
 def _parse_name(form: bytes) -> str:
     """Return the name in a form, as one line of printable text."""
     name = parse_qs(form.decode(errors="replace")).get("name", [""])[0]
-    return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_PERSON])).strip()
+    return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_USER_NAME_CHARS])).strip()

@@ -11,49 +11,49 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base import responses
-from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
 from dkronpy.api.base.query import QueryFlag
-from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.responses import JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import time_or_null
-from dkronpy.api.cluster.nodes import NotifierShape, plugin_shape
+from dkronpy.api.base.schemas import time_or_null
+from dkronpy.api.cluster.nodes import NotifierSchema, describe_plugin
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.outage import OWNER, Outage, Problem
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.outage import OWNER_CHANNEL, Outage, OutageKind
 from dkronpy.core.options.processors import NOTIFIERS
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.facts import MessageFacts, SubjectFacts
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.messenger import Messenger
-from dkronpy.features.alerts.messages.owners import lender
-from dkronpy.features.alerts.messages.transports import Letter, courier_of
-from dkronpy.features.alerts.messages.writing import write
-from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Rule
+from dkronpy.features.alerts.messages.owners import find_mail_server_channel
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, transport_class
+from dkronpy.features.alerts.messages.writing import write_message
+from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, RoutingRule
 from dkronpy.features.alerts.model.channel_secrets import without_secrets
-from dkronpy.features.alerts.model.notification import Notification, Subject
-from dkronpy.features.alerts.state.recipients import cluster_recipients, selects
-from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.features.alerts.state.recipients import cluster_recipients, rule_matches
+from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.mirror import Mirror
 
 # ---- Why channels can't send, as far as that is known without sending.
 
 
-def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings: Settings) -> str:
+def channel_fault(name: str, record: ChannelRecord, channels: ChannelWriter, settings: Settings) -> str:
     """Return why this server can't send to a channel, and the fix; an empty text if no problem is known."""
-    if (fault := channels.fault(name, record)) is not None:
+    if (fault := channels.find_key_problem(name, record)) is not None:
         return fault
-    return courier_of(record.channel.kind).fault(record.channel, settings)
+    return transport_class(record.channel.kind).find_setup_problem(record.channel, settings)
 
 
-def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
+def channel_faults(mirror: Mirror, channels: ChannelWriter, settings: Settings) -> list[str]:
     """Return a message for each channel to which this server can't send, or to which only this server can."""
-    return channels.unshared() + [
+    return channels.describe_unshared() + [
         f"channel {name} can't send: {fault}"
         for name, stored in sorted(mirror.table(CHANNELS).items())
         if (fault := channel_fault(name, stored.value, channels, settings))
@@ -67,24 +67,24 @@ async def _find_unused(channels: Mapping[str, Channel], mirror: Mirror, settings
     """Return the channels that no job, rule, escalation or alarm ever notifies, each with the reason and the fix."""
     alarm_channels = set(cluster_recipients(channels, urgent=True))
     candidates = {name: channel for name, channel in channels.items() if name not in alarm_channels}
-    owner_mail_channel = lender(mirror.table(CHANNELS), settings)
+    owner_mail_channel = find_mail_server_channel(mirror.table(CHANNELS), settings)
 
     def mark_used(names: Sequence[str]) -> None:
         for name in names:
-            candidates.pop(owner_mail_channel if name == OWNER else name, None)
+            candidates.pop(owner_mail_channel if name == OWNER_CHANNEL else name, None)
 
     for stored in mirror.table(CHANNELS).values():
         if (escalation := stored.value.channel.escalate) is not None:
             mark_used(escalation.to)
     rules_by_channel = {name: channel.rules for name, channel in candidates.items() if channel.rules}
-    async for stored in unhurried([*mirror.jobs.values()]):
+    async for stored in cooperatively([*mirror.jobs.values()]):
         if not candidates:
             break
         job = stored.value
         mark_used(job.notify.channels)
         if rules_by_channel and job.notify.to is None:
             for name in rules_by_channel.keys() & candidates.keys():
-                if any(selects(rule, job) for rule in rules_by_channel[name]):
+                if any(rule_matches(rule, job) for rule in rules_by_channel[name]):
                     del candidates[name]
     return {name: _explain_unused(name, channel) for name, channel in candidates.items()}
 
@@ -103,7 +103,7 @@ def _explain_unused(name: str, channel: Channel) -> str:
 
 # ---- /v1/channels: where notifications go. Their secrets can be written, but never read.
 
-PATIENCE: Final = 25
+TEST_TIMEOUT_SECONDS: Final = 25
 """This is shorter than the 30 s for which clients usually wait, so that they get the reason."""
 ChannelDocument = Annotated[JsonObject, named_schema("Channel")]
 ChangedChannelDocument = Annotated[JsonObject, named_schema("ChangedChannel")]
@@ -112,27 +112,27 @@ _ChannelBody = DeferredBody[Annotated[JsonObject, InBody(schema_ref("ChannelFiel
 
 @dataclass(eq=False, repr=False)
 class ChannelRoutes(ContextResource, tag="notifications"):
-    _channels: Channels
+    _channels: ChannelWriter
     _messenger: Messenger
 
-    @route("GET /v1/notifiers", Need.SIGN_IN)
-    async def notifiers(self, request: web.Request) -> list[NotifierShape]:
+    @route("GET /v1/notifiers", Permission.SIGN_IN)
+    async def notifiers(self, request: web.Request) -> list[NotifierSchema]:
         """The notifiers of packages that this server has and that channels can use, by name."""
-        return [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())]
+        return [describe_plugin(notifier) for _, notifier in sorted(NOTIFIERS.known.items())]
 
-    @route("GET /v1/channels", Need.SIGN_IN)
+    @route("GET /v1/channels", Permission.SIGN_IN)
     async def channels(self, request: web.Request) -> list[ChannelDocument]:
         """The channels, by name, without their secrets."""
-        sees = self._context.surroundings(request).sees_channel
+        sees = self._context.scope(request).sees_channel
         records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
         return await self._describe_all(request, records)
 
-    @route("GET /v1/channels/{channel}", Need.SIGN_IN)
+    @route("GET /v1/channels/{channel}", Permission.SIGN_IN)
     async def channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
         """A channel, without its secrets."""
         return await self._describe(request, name, self._require_channel(request, name))
 
-    @route("PUT /v1/channels/{channel}", Need.EDIT_ALL, errors=[503, 507])
+    @route("PUT /v1/channels/{channel}", Permission.EDIT_ALL, errors=[503, 507])
     async def put_channel(
         self, request: web.Request, name: ValidRecordName, body: _ChannelBody, dry_run: QueryFlag = False
     ) -> JsonResponse[ChangedChannelDocument]:
@@ -147,20 +147,24 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         dry_run: Only check the channel, and say what would change.
         200: The channel, as changed.
         201: The new channel."""
-        if name == OWNER:
-            raise responses.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
-        change = await self._channels.put(name, await body(), by=by(request), check=_validate_channel, dry_run=dry_run)
+        if name == OWNER_CHANNEL:
+            raise responses.invalid(
+                ("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")
+            )
+        change = await self._channels.put(
+            name, await body(), by=author_of(request), check=_validate_channel, dry_run=dry_run
+        )
         shown = {**await self._describe(request, name, change.new), "changed_secrets": change.secrets}
-        return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
+        return respond(request, shown, status=201 if change.old is None and not dry_run else 200)
 
-    @route("DELETE /v1/channels/{channel}", Need.EDIT_ALL, errors=[409, 503, 507])
+    @route("DELETE /v1/channels/{channel}", Permission.EDIT_ALL, errors=[409, 503, 507])
     async def delete_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
         """Delete a channel that no job and no other channel names. Returns the channel as it was."""
         record = self._require_channel(request, name)
-        await self._channels.delete(name, by=by(request))
+        await self._channels.delete(name, by=author_of(request))
         return await self._describe(request, name, record)
 
-    @route("POST /v1/channels/{channel}/test", Need.EDIT_ALL)
+    @route("POST /v1/channels/{channel}/test", Permission.EDIT_ALL)
     async def test_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
         """Send a test message at once, even in quiet times.
 
@@ -168,20 +172,22 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         502: The message could not be sent. `detail` says why."""
         record = self._require_channel(request, name)
         now = self._now()
-        self._auditor.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
+        self._auditor.record(author_of(request), AuditAction.TESTED, ObjectKind.CHANNEL, name)
         try:
-            async with asyncio.timeout(PATIENCE):
-                await self._messenger.send(f"test-{now}", _test_message(name, now, by(request)))
-        except NotSent as error:
-            raise responses.Problem(502, str(error)) from None
+            async with asyncio.timeout(TEST_TIMEOUT_SECONDS):
+                await self._messenger.send(f"test-{now}", _test_message(name, now, author_of(request)))
+        except DeliveryError as error:
+            raise responses.HttpError(502, str(error)) from None
         except TimeoutError:
-            raise responses.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
+            raise responses.HttpError(
+                502, f"{record.channel.target} did not accept it within {TEST_TIMEOUT_SECONDS} s"
+            ) from None
         return await self._describe(request, name, record)
 
     def _require_channel(self, request: web.Request, name: str) -> ChannelRecord:
         stored = self._mirror.table(CHANNELS).get(name)
-        if stored is None or not self._context.surroundings(request).sees_channel(name):
-            raise responses.Problem(404, f"there is no channel {name[:80]!r}")
+        if stored is None or not self._context.scope(request).sees_channel(name):
+            raise responses.HttpError(404, f"there is no channel {name[:80]!r}")
         return stored.value
 
     async def _describe(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
@@ -198,13 +204,13 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
         channel = record.channel
         if not visibility.unlimited:
-            channel = AlertSurroundings(self._context, visibility).seen_channel(channel)
+            channel = AlertScope(self._context, visibility).redact_channel(channel)
             channel = msgspec.structs.replace(channel, rules=_visible_rules(visibility, channel.rules))
         return {
             "name": name,
             "type": channel.kind,
             "target": record.channel.target,
-            **without_secrets(channel.document()),
+            **without_secrets(channel.to_document()),
             "secrets": record.secrets,
             "fault": channel_fault(name, record, self._channels, self._settings()),
             "unused": unused,
@@ -213,12 +219,12 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         }
 
 
-def _visible_rules(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
+def _visible_rules(visibility: Visibility, rules: Sequence[RoutingRule]) -> tuple[RoutingRule, ...]:
     """Return the rules that select a visible job, without the names of other jobs."""
-    visible: list[Rule] = []
+    visible: list[RoutingRule] = []
     for rule in rules:
-        if jobs := [stored.value for stored in visibility.jobs.values() if selects(rule, stored.value)]:
-            named = [name for name in rule.jobs if any(selects(Rule(jobs=(name,)), job) for job in jobs)]
+        if jobs := [stored.value for stored in visibility.jobs.values() if rule_matches(rule, stored.value)]:
+            named = [name for name in rule.jobs if any(rule_matches(RoutingRule(jobs=(name,)), job) for job in jobs)]
             visible.append(msgspec.structs.replace(rule, jobs=tuple(named)))
     return tuple(visible)
 
@@ -226,12 +232,12 @@ def _visible_rules(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule,
 def _test_message(channel: str, now: TimeNs, by: str) -> Notification:
     title = "This is a test."
     text = f"{title} Channel {channel} works. {by} asked for this message."
-    outage = Outage(Problem.TEST, since=now, due=now, detail=text, title=title)
-    return Notification(channel, now, (Subject("test", outage),))
+    outage = Outage(OutageKind.TEST, since=now, due=now, detail=text, title=title)
+    return Notification(channel, now, (NotificationSubject("test", outage),))
 
 
 def _validate_channel(channel: Channel) -> None:
     """Try a channel with a test message, without sending it. Raises SpecError."""
     message = _test_message("", 1, "")
-    facts = Facts(message, tuple(map(JobFacts, message.subjects)), 1)
-    courier_of(channel.kind).check(channel, Letter("", facts, write(facts)))
+    facts = MessageFacts(message, tuple(map(SubjectFacts, message.subjects)), 1)
+    transport_class(channel.kind).validate(channel, OutgoingMessage("", facts, write_message(facts)))

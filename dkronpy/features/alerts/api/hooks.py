@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from dkronpy.api.base.context import Context, Hooks, Question
+from dkronpy.api.base.context import ApiContext, ApiHooks, ExplainRequest
 from dkronpy.api.base.job_json import NEVER, ExtraFields
-from dkronpy.api.base.shapes import ToldShape
+from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.job import Job, JobState
-from dkronpy.features.alerts.api.explain_troubles import Troubles
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.features.alerts.api.failure_finder import FailureFinder
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
-from dkronpy.features.alerts.messages.owners import lender
-from dkronpy.features.alerts.state.recipients import selects
+from dkronpy.features.alerts.messages.owners import find_mail_server_channel
+from dkronpy.features.alerts.state.recipients import rule_matches
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.storage.catalog.mirror import Mirror
 
 
-class AlertHooks(Hooks):
+class AlertHooks(ApiHooks):
     def __init__(self, mirror: Mirror, active: SilenceCache) -> None:
         self._mirror = mirror
         self._channels = mirror.table(CHANNELS)
@@ -28,33 +29,35 @@ class AlertHooks(Hooks):
         silences = self._active.get()
 
         def fields_of(name: str, state: JobState) -> dict[str, object]:
-            acknowledgement = silences.taker(name)
+            acknowledgement = silences.acknowledgement(name)
             taken_by = "" if acknowledgement is None else acknowledgement.by
-            return {"silenced": silences.of(name, state) != "", "taken_by": taken_by}
+            return {"silenced": silences.covering_id(name, state) != "", "taken_by": taken_by}
 
         return ExtraFields(fields_of, silences.until or NEVER, SILENCES.name)
 
     def channels(self) -> Collection[str]:
         return self._channels
 
-    def attracted(self, job: Job) -> Iterable[str]:
+    def channels_by_rule(self, job: Job) -> Iterable[str]:
         """Leave out the rules that name jobs, because they are the choice of the channel's author and not of the
         job's."""
         if job.notify.to is None:
             for name, stored in self._channels.items():
-                if any(not rule.jobs and selects(rule, job) for rule in stored.value.channel.rules):
+                if any(not rule.jobs and rule_matches(rule, job) for rule in stored.value.channel.rules):
                     yield name
 
-    def lends_mail_server(self, settings: Settings) -> bool:
-        return lender(self._channels, settings) != ""
+    def has_mail_server(self, settings: Settings) -> bool:
+        return find_mail_server_channel(self._channels, settings) != ""
 
     def alarms(self) -> Iterable[str]:
         return open_alarms(self._mirror)
 
-    async def told(self, context: Context, question: Question) -> ToldShape | None:
-        finder = Troubles(context, question.visibility, question.job)
+    async def explain_notifications(self, context: ApiContext, question: ExplainRequest) -> ToldSchema | None:
+        finder = FailureFinder(context, question.visibility, question.job)
         if question.run:
-            failure = await finder.of_run(question.run)
+            failure = await finder.find_for_run(question.run)
         else:
-            failure = await finder.newest(question.now) if question.at is None else finder.blocked(question.at)
-        return None if failure is None else await finder.told(failure, question.edits, question.now, question.show)
+            failure = (
+                await finder.find_newest(question.now) if question.at is None else finder.find_blocked(question.at)
+            )
+        return None if failure is None else await finder.explain(failure, question.edits, question.now, question.show)

@@ -12,27 +12,27 @@ from msgspec.structs import replace
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.query import OptionalText, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Int64, Timestamp, one_of, time_or_null
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Int64, Timestamp, one_of, time_or_null
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.faults import HealthChecks
-from dkronpy.core.model.outage import Occasion, Problem
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.outage import NotificationReason, OutageKind
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts
-from dkronpy.features.alerts.messages.gathering import current
-from dkronpy.features.alerts.messages.writing import title
-from dkronpy.features.alerts.model.notification import Notification, Subject
-from dkronpy.features.alerts.state.outbox import MAX_KEPT
-from dkronpy.storage.catalog.chains import definition
-from dkronpy.storage.catalog.job_names import job_name
+from dkronpy.features.alerts.messages.facts import MessageFacts, SubjectFacts
+from dkronpy.features.alerts.messages.gathering import current_facts
+from dkronpy.features.alerts.messages.writing import write_title
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.catalog.job_names import resolve_job_name
 
-_ReportedProblem = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
+_ReportedProblem = Annotated[OutageKind, one_of(*(problem for problem in OutageKind if problem is not OutageKind.TEST))]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
 
 
-class SubjectShape(msgspec.Struct, frozen=True):
+class SubjectSchema(msgspec.Struct, frozen=True):
     """What a notification says about one job, or about an alarm."""
 
     name: str
@@ -56,7 +56,7 @@ class SubjectShape(msgspec.Struct, frozen=True):
     cause: str
     """What other jobs may fail for, too, such as `db9 can't be reached`. Empty unless the caller may see the job's
     output."""
-    occasion: Occasion
+    occasion: NotificationReason
     """Why it is mentioned. `taken` and `closed` only go to services that keep incidents."""
     urgent: bool
     flapping: bool
@@ -67,7 +67,7 @@ class SubjectShape(msgspec.Struct, frozen=True):
     """Why that channel was not told."""
 
 
-class NotificationShape(msgspec.Struct, frozen=True):
+class NotificationSchema(msgspec.Struct, frozen=True):
     """A message to one channel."""
 
     id: str
@@ -91,7 +91,7 @@ class NotificationShape(msgspec.Struct, frozen=True):
     """Whether its problems have been reported before."""
     digest: bool
     """Whether it collects what happens while its channel is quiet."""
-    subjects: list[SubjectShape]
+    subjects: list[SubjectSchema]
     more: int
     """How many further jobs it is about."""
 
@@ -101,17 +101,17 @@ class NotificationRoutes(ContextResource, tag="notifications"):
     _active: SilenceCache
     _checks: HealthChecks
 
-    @route("GET /v1/notifications", Need.VIEW)
+    @route("GET /v1/notifications", Permission.VIEW)
     async def notifications(
         self,
         request: web.Request,
         *,
-        limit: Annotated[int, integer(1, MAX_KEPT)] = 100,
+        limit: Annotated[int, integer(1, MAX_KEPT_NOTIFICATIONS)] = 100,
         job: OptionalText,
         channel: OptionalText,
         since: QueryTime,
         until: QueryTime,
-    ) -> list[NotificationShape]:
+    ) -> list[NotificationSchema]:
         """The latest notifications, newest first.
 
         They are kept for 30 days, but at most 500.
@@ -120,66 +120,68 @@ class NotificationRoutes(ContextResource, tag="notifications"):
         channel: Only to this channel.
         since: Only those made at this time or later.
         until: Only those made at this time or earlier."""
-        job = job and job_name(self._mirror, job)
+        job = job and resolve_job_name(self._mirror, job)
         visibility = self._context.visibility(request)
-        shapes: list[NotificationShape] = []
+        shapes: list[NotificationSchema] = []
         for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
             if len(shapes) == limit:
                 break
-            notification = seen_part(stored.value, visibility)
+            notification = redact_notification(stored.value, visibility)
             if notification is None:
                 continue
             is_about_job = job is None or any(
-                subject.name == job and subject.outage.of_job for subject in notification.subjects
+                subject.name == job and subject.outage.concerns_job for subject in notification.subjects
             )
             is_in_period = (since or 0) <= notification.made and (until is None or notification.made <= until)
             if is_about_job and is_in_period and channel in (None, notification.channel):
                 shapes.append(_describe_notification(id, self._gather_facts(notification, visibility)))
         return shapes
 
-    def _gather_facts(self, notification: Notification, visibility: Visibility) -> Facts:
+    def _gather_facts(self, notification: Notification, visibility: Visibility) -> MessageFacts:
         """Return the facts for a notification's title, without reading the history: the jobs' current state if the
         notification waits, or else the state that it has recorded."""
         now = notification.ended or self._now()
         members = () if notification.ended else self._cluster.members()
-        jobs: list[JobFacts] = []
+        jobs: list[SubjectFacts] = []
         for subject in notification.subjects:
             if notification.ended:
-                job = JobFacts(subject, definition(self._mirror, subject.name) if subject.outage.of_job else None)
+                job = SubjectFacts(
+                    subject, get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
+                )
             else:
-                job = current(subject, self._mirror, members, self._active.get())
+                job = current_facts(subject, self._mirror, members, self._active.get())
             job = job.with_check(self._checks)
-            outage = visibility.seen_outage(subject.name, job.subject.outage)
-            if outage.cause and visibility.hides_output([subject.name]):
+            outage = visibility.redact_outage(subject.name, job.subject.outage)
+            if outage.cause and visibility.with_hidden_output([subject.name]):
                 outage = replace(outage, cause="")
             jobs.append(replace(job, subject=replace(job.subject, outage=outage)))
-        return Facts(notification, tuple(jobs), now)
+        return MessageFacts(notification, tuple(jobs), now)
 
 
-def seen_part(notification: Notification, visibility: Visibility) -> Notification | None:
+def redact_notification(notification: Notification, visibility: Visibility) -> Notification | None:
     """Return the notification with only the jobs that the caller may see; None if no job is left."""
     if visibility.unlimited:
         return notification
-    subjects = tuple(one for one in notification.subjects if one.outage.of_job and visibility.sees(one.name))
+    subjects = tuple(one for one in notification.subjects if one.outage.concerns_job and visibility.sees(one.name))
     return replace(notification, subjects=subjects, more=0) if subjects else None
 
 
-def _describe_notification(id: str, facts: Facts) -> NotificationShape:
+def _describe_notification(id: str, facts: MessageFacts) -> NotificationSchema:
     notification = facts.notification
-    return NotificationShape(
+    return NotificationSchema(
         id=id,
         channel=notification.channel,
         address=notification.address,
-        made_at=rfc3339(notification.made),
+        made_at=format_rfc3339(notification.made),
         state=_delivery_state(notification, facts.now),
         ended_at=time_or_null(notification.ended),
         attempts=notification.attempts,
         next_attempt_at=None if notification.ended else time_or_null(notification.not_before or notification.made),
         error=notification.error,
-        title=title(facts),
+        title=write_title(facts),
         reminder=notification.reminder,
         digest=notification.digest,
-        subjects=[_describe_subject(job.subject, facts.occasion(job)) for job in facts.jobs],
+        subjects=[_describe_subject(job.subject, facts.occasion(job)) for job in facts.subjects],
         more=notification.more,
     )
 
@@ -190,12 +192,12 @@ def _delivery_state(notification: Notification, now: TimeNs) -> _Delivery:
     return "held" if not notification.attempts and notification.not_before > now else "waiting"
 
 
-def _describe_subject(subject: Subject, occasion: Occasion) -> SubjectShape:
+def _describe_subject(subject: NotificationSubject, occasion: NotificationReason) -> SubjectSchema:
     outage = subject.outage
-    return SubjectShape(
+    return SubjectSchema(
         name=subject.name,
         problem=outage.problem,
-        since=rfc3339(outage.since),
+        since=format_rfc3339(outage.since),
         ended_at=time_or_null(outage.ended),
         count=outage.count,
         group=outage.group,

@@ -14,53 +14,59 @@ from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, schema_ref
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import Alias, JobNames
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import one_of
+from dkronpy.api.base.schemas import one_of
 from dkronpy.api.jobs.validation import name_in
 from dkronpy.api.runs.explain_words import join_with_and
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import OWNER, Event, Notify, Urgency
-from dkronpy.core.schedule.wording import span
-from dkronpy.core.values.fields import validated
+from dkronpy.core.model.outage import OWNER_CHANNEL, NotifyEvent, NotifySettings, Urgency
+from dkronpy.core.schedule.wording import format_span
+from dkronpy.core.values.fields import parse_document
 from dkronpy.features.alerts.api.channels import channel_fault
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.alerts.messages.owners import owner_channel
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.owners import build_owner_channel
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
-from dkronpy.features.alerts.model.channel_kinds import KINDS
-from dkronpy.features.alerts.state.recipients import defaults, missing, reachable, recipients, selects
-from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
+from dkronpy.features.alerts.state.recipients import (
+    default_channels,
+    find_invalid_channels,
+    job_recipients,
+    resolve_channels,
+    rule_matches,
+)
+from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.job_names import find_job
-from dkronpy.storage.catalog.writers.secrets import Unusable
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 _ROUTING_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
 """The fields that decide who is notified about a job, besides its name."""
 _DRAFT_EXTRAS: Final = {"name": NULLABLE_STRING, "notify": schema_ref("NotifyFields")}
 _DraftBody = Annotated[JsonObject, InBody(Job, required=True, only=_ROUTING_FIELDS, adjust=_DRAFT_EXTRAS)]
 _EVENT_WORDS: Final = {
-    Event.FAILURE: "when it fails",
-    Event.RECOVERY: "when it works again",
-    Event.UNUSUAL: "when a run looks unusual",
+    NotifyEvent.FAILURE: "when it fails",
+    NotifyEvent.RECOVERY: "when it works again",
+    NotifyEvent.UNUSUAL: "when a run looks unusual",
 }
 _REPORT_WORDS: Final = {"mail": "the owner by mail", "webhook": "a web hook", "cronitor": "Cronitor"}
 _Chooser = Literal["job", "rule", "default", "receives"]
 
 
-class RecipientShape(msgspec.Struct, frozen=True):
+class RecipientSchema(msgspec.Struct, frozen=True):
     """A channel that is told about a job, or its owner."""
 
     channel: str
     """The name of a channel, or `owner`."""
-    type: Annotated[str, one_of(*KINDS)]
+    type: Annotated[str, one_of(*CHANNEL_KINDS)]
     target: str
     """Empty if your roles don't show the channel."""
     fault: str
     """Why the channel can't be used; else empty."""
 
 
-class RecipientsShape(msgspec.Struct, frozen=True):
+class RecipientsSchema(msgspec.Struct, frozen=True):
     """Who is notified about a job."""
 
     description: str
@@ -68,7 +74,7 @@ class RecipientsShape(msgspec.Struct, frozen=True):
     chosen_by: _Chooser
     """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. With `receives`, it only has
     those that receive all jobs of its level."""
-    recipients: list[RecipientShape]
+    recipients: list[RecipientSchema]
     reports: list[Annotated[str, one_of(*_REPORT_WORDS)]]
     """What the servers' settings send after every run."""
 
@@ -77,24 +83,24 @@ class _VisibleChannels(NamedTuple):
     """The channels by name, and each channel as responses show it."""
 
     channels: dict[str, Channel]
-    recipients: dict[str, RecipientShape]
+    recipients: dict[str, RecipientSchema]
 
 
 @dataclass(eq=False, repr=False)
 class RecipientRoutes(ContextResource, tag="notifications"):
-    _writer: Channels
+    _writer: ChannelWriter
     _reports: Callable[[Settings, Job], Iterable[str]]
     """Names the receivers of the report that is sent after every run of a job."""
 
-    @route("GET /v1/jobs/{job}/recipients", Need.VIEW)
-    async def recipients(self, request: web.Request, stored: ExistingJob) -> RecipientsShape:
+    @route("GET /v1/jobs/{job}/recipients", Permission.VIEW)
+    async def recipients(self, request: web.Request, stored: ExistingJob) -> RecipientsSchema:
         """Who is notified about a job, and of what. Returns the channels that the server would choose now."""
         return self._describe(stored.value, self._find_channels(request))
 
-    @route("GET /v1/recipients", Need.VIEW)
+    @route("GET /v1/recipients", Permission.VIEW)
     async def recipients_of_jobs(
         self, request: web.Request, names: Annotated[JobNames, Alias("job")]
-    ) -> dict[str, RecipientsShape]:
+    ) -> dict[str, RecipientsSchema]:
         """Who is notified about each of several jobs, by job."""
         jobs = {name: find_job(self._mirror, name) for name in names}
         channels, visibility = self._find_channels(request), self._context.visibility(request)
@@ -104,14 +110,14 @@ class RecipientRoutes(ContextResource, tag="notifications"):
             if job and visibility.sees(job.value.name)
         }
 
-    @route("POST /v1/notifications/preview", Need.VIEW)
-    async def preview_recipients(self, request: web.Request, body: _DraftBody) -> RecipientsShape:
+    @route("POST /v1/notifications/preview", Permission.VIEW)
+    async def preview_recipients(self, request: web.Request, body: _DraftBody) -> RecipientsSchema:
         """Who would be notified about a job, without creating it.
 
         body: The fields of a job that decide who is told. Others are ignored.
         200: The channels that the server would choose now."""
         draft = {field: body[field] for field in _ROUTING_FIELDS if field in body}
-        job = validated(Job, {**draft, "name": "preview"})
+        job = parse_document(Job, {**draft, "name": "preview"})
         job = replace(job, name=name_in(body) or "")
         return self._describe(job, self._find_channels(request, draft=job))
 
@@ -120,12 +126,12 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         about their job. So for an unsaved `draft`, a hidden channel only counts if it is a default, receives all jobs
         of a level, or is notified about the stored job."""
         visibility = self._context.visibility(request)
-        scope = AlertSurroundings(self._context, visibility)
+        scope = AlertScope(self._context, visibility)
         records = dict(sorted((name, stored.value) for name, stored in self._mirror.table(CHANNELS).items()))
-        channels = {name: scope.seen_channel(record.channel) for name, record in records.items()}
+        channels = {name: scope.redact_channel(record.channel) for name, record in records.items()}
         if draft is not None:
             stored = visibility.jobs.get(draft.name)
-            notified = () if stored is None else recipients(stored.value, channels)
+            notified = () if stored is None else job_recipients(stored.value, channels)
             channels = {
                 name: channel
                 for name, channel in channels.items()
@@ -134,23 +140,23 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         shapes = {name: self._recipient(name, records[name], seen=scope.sees_channel(name)) for name in channels}
         return _VisibleChannels(channels, shapes)
 
-    def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientShape:
+    def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientSchema:
         if not seen:
-            return RecipientShape(name, record.channel.kind, "", "")
+            return RecipientSchema(name, record.channel.kind, "", "")
         fault = channel_fault(name, record, self._writer, self._settings())
-        return RecipientShape(name, record.channel.kind, record.channel.target, fault)
+        return RecipientSchema(name, record.channel.kind, record.channel.target, fault)
 
-    def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsShape:
+    def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsSchema:
         channels = known.channels
-        names = recipients(job, channels) if job.notify.on else []
+        names = job_recipients(job, channels) if job.notify.on else []
         notified = [
-            RecipientShape(name, "mail", job.owner_email, self._owner_fault(job))
-            if name == OWNER
+            RecipientSchema(name, "mail", job.owner_email, self._owner_fault(job))
+            if name == OWNER_CHANNEL
             else known.recipients[name]
             for name in names
         ]
         reports = list(self._reports(self._settings(), job))
-        return RecipientsShape(
+        return RecipientsSchema(
             _summarize(job, channels, notified, reports), _chosen_by(job, channels), notified, reports
         )
 
@@ -158,8 +164,10 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         """Return why the job's owner can't get mail; an empty text if no problem is known."""
         services = self._services
         try:
-            owner_channel(job.owner_email, services.mirror.table(CHANNELS), self._writer.opened, services.settings())
-        except (NotSent, Unusable) as error:
+            build_owner_channel(
+                job.owner_email, services.mirror.table(CHANNELS), self._writer.decrypt_channel, services.settings()
+            )
+        except (DeliveryError, UnusableRecordError) as error:
             return str(error)
         return ""
 
@@ -167,28 +175,28 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     if job.notify.to is not None:
         return "job"
-    if any(selects(rule, job) for channel in channels.values() for rule in channel.rules):
+    if any(rule_matches(rule, job) for channel in channels.values() for rule in channel.rules):
         return "rule"
-    return "receives" if not defaults(channels) and recipients(job, channels) else "default"
+    return "receives" if not default_channels(channels) and job_recipients(job, channels) else "default"
 
 
 def _summarize(
-    job: Job, channels: Mapping[str, Channel], shapes: Sequence[RecipientShape], reports: Sequence[str]
+    job: Job, channels: Mapping[str, Channel], shapes: Sequence[RecipientSchema], reports: Sequence[str]
 ) -> str:
     """Say in one line who is notified, and of which events."""
     notified = [shape.channel for shape in shapes]
     parts: list[str] = []
     if notified:
-        events = _EVENT_WORDS | {Event.FAILURE: _describe_threshold(job.notify)}
+        events = _EVENT_WORDS | {NotifyEvent.FAILURE: _describe_threshold(job.notify)}
         urgently = " urgently" if job.notify.level is Urgency.URGENT else ""
         when = join_with_and([words for event, words in events.items() if event in job.notify.on])
         parts.append(f"{_list_receivers(notified)}{urgently}, {when}")
-    if notified and Event.FAILURE in job.notify.on:
-        escalations = (job.notify.escalate, *(channels[name].escalate for name in notified if name != OWNER))
+    if notified and NotifyEvent.FAILURE in job.notify.on:
+        escalations = (job.notify.escalate, *(channels[name].escalate for name in notified if name != OWNER_CHANNEL))
         parts += (
-            f"{_list_receivers(others)}, if nobody takes the failure within {span(escalation.after)}"
+            f"{_list_receivers(others)}, if nobody takes the failure within {format_span(escalation.after)}"
             for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
-            if (others := reachable(job, escalation.to, channels))
+            if (others := resolve_channels(job, escalation.to, channels))
         )
     if notified:
         parts += _describe_fallbacks(job, channels, [shape.channel for shape in shapes if shape.fault])
@@ -197,16 +205,20 @@ def _summarize(
     return "; ".join(parts) or f"nobody: {join_with_and(list(_explain_no_recipients(job, channels)))}"
 
 
-def _describe_threshold(notify: Notify) -> str:
-    if notify.failures > 1:
-        return f"when it fails {notify.failures} times in a row"
-    return f"when it has been broken for {span(notify.patience)}" if notify.patience else _EVENT_WORDS[Event.FAILURE]
+def _describe_threshold(notify: NotifySettings) -> str:
+    if notify.min_failures > 1:
+        return f"when it fails {notify.min_failures} times in a row"
+    return (
+        f"when it has been broken for {format_span(notify.min_outage_duration)}"
+        if notify.min_outage_duration
+        else _EVENT_WORDS[NotifyEvent.FAILURE]
+    )
 
 
 def _describe_fallbacks(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:
     """Say which of the job's receivers can't be notified, and who is notified in their place."""
-    reasons = [*missing(job, job.notify.channels, channels).values()]
-    others = [name for name in defaults(channels) if name not in faulty]
+    reasons = [*find_invalid_channels(job, job.notify.channels, channels).values()]
+    others = [name for name in default_channels(channels) if name not in faulty]
     if faulty and others:
         reasons.append(f"{_list_receivers(faulty)} can't be reached")
     if reasons:
@@ -215,7 +227,7 @@ def _describe_fallbacks(job: Job, channels: Mapping[str, Channel], faulty: Seque
 
 
 def _list_receivers(channels: Sequence[str]) -> str:
-    return join_with_and(["the owner" if name == OWNER else name for name in channels])
+    return join_with_and(["the owner" if name == OWNER_CHANNEL else name for name in channels])
 
 
 def _explain_no_recipients(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
@@ -227,4 +239,4 @@ def _explain_no_recipients(job: Job, channels: Mapping[str, Channel]) -> Iterato
     elif not names:
         yield "notifications are off for this job"
     else:
-        yield from missing(job, names, channels).values()
+        yield from find_invalid_channels(job, names, channels).values()

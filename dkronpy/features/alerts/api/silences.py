@@ -9,27 +9,27 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import EVERYBODY, INSUFFICIENT, Visibility, by, caller, covers
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.access import ANONYMOUS_CALLER, FORBIDDEN_HEADERS, Visibility, author_of, caller, covers_pattern
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.query import QueryText
-from dkronpy.api.base.responses import JsonResponse, Problem, answer, no_job
+from dkronpy.api.base.responses import HttpError, JsonResponse, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.names import is_named
-from dkronpy.core.model.records import Deed
-from dkronpy.core.values.times import rfc3339
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.names import matches_any_pattern
+from dkronpy.core.model.records import IdempotentRequest
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.features.alerts.model.silence import Silence, SilenceSpec, TakeSpec
+from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import next_window, silent_until
-from dkronpy.features.alerts.store.silences import ActiveSilences, Silences, silences_of
-from dkronpy.storage.catalog.job_names import job_name
-from dkronpy.storage.catalog.mirror import Change, Mirror
+from dkronpy.features.alerts.store.silences import ActiveSilences, SilenceWriter, silences_of
+from dkronpy.storage.catalog.job_names import resolve_job_name
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 
 
 class SilenceCache:
@@ -49,7 +49,7 @@ class SilenceCache:
             self._active, self._computed_at = ActiveSilences(self._mirror.table(SILENCES), now), now
         return self._active
 
-    def _on_change(self, _: Sequence[Change]) -> None:
+    def _on_change(self, _: Sequence[RecordChange]) -> None:
         self._active = None
 
 
@@ -60,7 +60,7 @@ _Windows = Annotated[
 ]
 
 
-class SilenceShape(msgspec.Struct, frozen=True):
+class SilenceSchema(msgspec.Struct, frozen=True):
     """Holds back the messages for which every given condition holds. Runs and checks go on."""
 
     id: str
@@ -90,19 +90,19 @@ class SilenceShape(msgspec.Struct, frozen=True):
     next_window_at: Timestamp | None
 
 
-def silence_shape(id: str, silence: Silence, scope: AlertSurroundings, now: TimeNs) -> SilenceShape:
-    until, seen = silent_until(silence, now), scope.seen_part(silence)
-    return SilenceShape(
+def describe_silence(id: str, silence: Silence, scope: AlertScope, now: TimeNs) -> SilenceSchema:
+    until, seen = silent_until(silence, now), scope.redact_silence(silence)
+    return SilenceSchema(
         id=id,
         jobs=seen.jobs,
         nodes=seen.nodes,
         channels=seen.channels,
         until=time_or_null(silence.until),
         until_success=silence.until_success,
-        windows=[window.document() for window in silence.windows],
+        windows=[window.to_document() for window in silence.windows],
         reason=silence.reason,
         taken=silence.taken,
-        created_at=rfc3339(silence.since),
+        created_at=format_rfc3339(silence.since),
         created_by=silence.by,
         handed_over_by=silence.handed_over_by,
         active=until is not None,
@@ -111,49 +111,51 @@ def silence_shape(id: str, silence: Silence, scope: AlertSurroundings, now: Time
     )
 
 
-def silence_shapes(context: Context, silences: Silences, visibility: Visibility, job: str = "") -> list[SilenceShape]:
+def describe_silences(
+    context: ApiContext, silences: SilenceWriter, visibility: Visibility, job: str = ""
+) -> list[SilenceSchema]:
     """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
-    now, scope = context.services.now(), AlertSurroundings(context, visibility)
+    now, scope = context.services.now(), AlertScope(context, visibility)
     return [
-        silence_shape(id, silence, scope, now)
+        describe_silence(id, silence, scope, now)
         for id, silence in silences.current().items()
-        if scope.sees_silence(silence) and (not job or is_named(job, silence.jobs))
+        if scope.sees_silence(silence) and (not job or matches_any_pattern(job, silence.jobs))
     ]
 
 
 # ---- /v1/silences and /v1/jobs/{job}/acknowledgement.
 
-_Spec = TypeVar("_Spec", SilenceSpec, TakeSpec)
+_Spec = TypeVar("_Spec", SilenceSpec, AcknowledgeSpec)
 _EXAMPLE: Final = {"jobs": ["db-*"], "for": "2h", "reason": "The database moves"}
 # Unknown fields are errors, because a silence would cover more if a misspelt condition were ignored.
 _SilenceBody = Annotated[SilenceSpec, InBody(required=True, strict=True, adjust={"": {"example": _EXAMPLE}})]
-_AcknowledgeBody = Annotated[TakeSpec, InBody(strict=True)]
+_AcknowledgeBody = Annotated[AcknowledgeSpec, InBody(strict=True)]
 
 
 @dataclass(eq=False, repr=False)
 class SilenceRoutes(ContextResource, tag="notifications"):
-    _silences: Silences
+    _silences: SilenceWriter
 
-    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
         stored = self._mirror.table(SILENCES).get(replayed.id)
         if stored is None or not self._scope(request).sees_silence(stored.value):
-            raise gone(f"silence {replayed.id}")
+            raise result_gone(f"silence {replayed.id}")
         return self._respond(request, replayed.id, stored.value, status=201)
 
-    @route("GET /v1/silences", Need.VIEW, errors=[404])
-    async def silences(self, request: web.Request, job: QueryText) -> list[SilenceShape]:
+    @route("GET /v1/silences", Permission.VIEW, errors=[404])
+    async def silences(self, request: web.Request, job: QueryText) -> list[SilenceSchema]:
         """The silences, maintenance windows and taken failures that are not over, the oldest first.
 
         job: Only those that name this job, also by a pattern.
         200: The silences that concern jobs that the caller may see."""
         visibility = self._context.visibility(request)
-        name = job_name(self._mirror, job) if job else ""
+        name = resolve_job_name(self._mirror, job) if job else ""
         if job and name not in visibility.jobs:
             raise no_job(job)
-        return silence_shapes(self._context, self._silences, visibility, name)
+        return describe_silences(self._context, self._silences, visibility, name)
 
-    @route("POST /v1/silences", Need.RUN, status=201, errors=[409], replay=_replay_creation)
-    async def create_silence(self, request: web.Request, spec: _SilenceBody) -> JsonResponse[SilenceShape]:
+    @route("POST /v1/silences", Permission.RUN, status=201, errors=[409], replay=_replay_creation)
+    async def create_silence(self, request: web.Request, spec: _SilenceBody) -> JsonResponse[SilenceSchema]:
         """Hold back the messages for which every given condition holds. Runs and checks go on.
 
         The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it
@@ -170,30 +172,34 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         windows: The times when it applies, for a maintenance window. Their default time zone is the cluster's."""
         spec = _drop_chosen_name(request, spec)
         visibility = self._context.visibility(request)
-        names = (current if visibility.sees(current := job_name(self._mirror, name)) else name for name in spec.jobs)
+        names = (
+            current if visibility.sees(current := resolve_job_name(self._mirror, name)) else name for name in spec.jobs
+        )
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
         _check_jobs(request, self._mirror, known)
         sees_channel = self._scope(request).sees_channel
-        id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees, sees_channel=sees_channel)
+        id, silence = await self._silences.create(
+            spec, by=author_of(request), sees=visibility.sees, sees_channel=sees_channel
+        )
         return self._respond(request, id, silence, status=201)
 
-    @route("DELETE /v1/silences/{silence}", Need.RUN, errors=[409, 503, 507])
-    async def delete_silence(self, request: web.Request, id: PathText) -> JsonResponse[SilenceShape]:
+    @route("DELETE /v1/silences/{silence}", Permission.RUN, errors=[409, 503, 507])
+    async def delete_silence(self, request: web.Request, id: PathText) -> JsonResponse[SilenceSchema]:
         """End a silence. People are told what is still broken. Returns the silence as it was.
 
         silence: The silence's id."""
         stored = self._mirror.table(SILENCES).get(id)
         if stored is None or not self._scope(request).sees_silence(stored.value):
-            raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
+            raise HttpError(404, f"there is no silence {id[:40]!r}: it may have ended")
         _check_jobs(request, self._mirror, stored.value.jobs or "*")
-        await self._silences.delete(id, by=by(request))
+        await self._silences.delete(id, by=author_of(request))
         return self._respond(request, id, stored.value)
 
-    @route("POST /v1/jobs/{job}/acknowledgement", Need.RUN, status=201, errors=[409], replay=_replay_creation)
+    @route("POST /v1/jobs/{job}/acknowledgement", Permission.RUN, status=201, errors=[409], replay=_replay_creation)
     async def acknowledge(
         self, request: web.Request, name: JobName, spec: _AcknowledgeBody
-    ) -> JsonResponse[SilenceShape]:
+    ) -> JsonResponse[SilenceSchema]:
         """Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
 
         for: When it returns to all if it is still broken.
@@ -201,32 +207,32 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         name: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
         to: The name of the colleague who gets it. By default, the caller does.
         201: The silence that says who has taken it."""
-        id, silence = await self._silences.take(name, _drop_chosen_name(request, spec), by=by(request))
+        id, silence = await self._silences.acknowledge(name, _drop_chosen_name(request, spec), by=author_of(request))
         return self._respond(request, id, silence, status=201)
 
-    @route("DELETE /v1/jobs/{job}/acknowledgement", Need.RUN, errors=[409, 503, 507])
-    async def unacknowledge(self, request: web.Request, name: JobName) -> JsonResponse[SilenceShape]:
+    @route("DELETE /v1/jobs/{job}/acknowledgement", Permission.RUN, errors=[409, 503, 507])
+    async def unacknowledge(self, request: web.Request, name: JobName) -> JsonResponse[SilenceSchema]:
         """Give a job's failure back to everybody. Returns the silence as it was."""
-        self._context.job(name)
+        self._context.require_job(name)
         for id, silence in silences_of(self._mirror, name).items():
             if silence.taken:
-                await self._silences.delete(id, by=by(request))
+                await self._silences.delete(id, by=author_of(request))
                 return self._respond(request, id, silence)
-        raise Problem(404, f"nobody has taken a failure of job {name!r}")
+        raise HttpError(404, f"nobody has taken a failure of job {name!r}")
 
-    def _scope(self, request: web.Request) -> AlertSurroundings:
-        return AlertSurroundings(self._context, self._context.visibility(request))
+    def _scope(self, request: web.Request) -> AlertScope:
+        return AlertScope(self._context, self._context.visibility(request))
 
     def _respond(
         self, request: web.Request, id: str, silence: Silence, status: int = 200
-    ) -> JsonResponse[SilenceShape]:
-        shape = silence_shape(id, silence, self._scope(request), self._now())
-        return answer(request, shape, status=status)
+    ) -> JsonResponse[SilenceSchema]:
+        shape = describe_silence(id, silence, self._scope(request), self._now())
+        return respond(request, shape, status=status)
 
 
 def _drop_chosen_name(request: web.Request, spec: _Spec) -> _Spec:
     """Return the body without its `name` if the caller has signed in, so that nobody can pose as another user."""
-    return spec if caller(request) is EVERYBODY else msgspec.structs.replace(spec, name="")
+    return spec if caller(request) is ANONYMOUS_CALLER else msgspec.structs.replace(spec, name="")
 
 
 def _check_jobs(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
@@ -234,7 +240,9 @@ def _check_jobs(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> No
     access = caller(request).access
     for name in jobs:
         stored = mirror.jobs.get(name)
-        if covers(access, Need.RUN, name) or (stored is not None and access.allows(Need.RUN, name, stored.value)):
+        if covers_pattern(access, Permission.RUN, name) or (
+            stored is not None and access.allows(Permission.RUN, name, stored.value)
+        ):
             continue
         detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"
-        raise Problem(403, detail, headers=INSUFFICIENT)
+        raise HttpError(403, detail, headers=FORBIDDEN_HEADERS)

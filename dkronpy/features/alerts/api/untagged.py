@@ -11,33 +11,33 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.cluster.joining import nodes_of
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.requests import Placement, UntaggedRequest
+from dkronpy.core.model.requests import UntaggedPlacement, UntaggedRequest
 from dkronpy.features.alerts.kinds import GROWTH
 from dkronpy.features.alerts.model.untagged import (
-    ALARM,
-    ANY_SERVER,
-    Growth,
-    is_alone,
+    ANY_SERVER_TAGS,
+    UNTAGGED_ALARM,
+    SingleNodeJobs,
+    explain_untaggable,
+    find_multiplied_jobs,
+    is_single_node,
     is_untagged,
-    multiplied,
-    obstacle,
 )
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.storage.catalog.writing import JobNotFound
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.storage.catalog.writing import JobNotFoundError
 
-MOST_CHANGED: Final = 500
+MAX_CHANGED_JOBS: Final = 500
 _MAX_CONCURRENT_WRITES: Final = 25
 _ChoiceBody = Annotated[UntaggedRequest, InBody(required=True, strict=True)]
 
 
-class UntaggedJobShape(msgspec.Struct, frozen=True, gc=False):
+class UntaggedJobSchema(msgspec.Struct, frozen=True, gc=False):
     """A job without tags that was made for a single node."""
 
     name: str
@@ -45,22 +45,22 @@ class UntaggedJobShape(msgspec.Struct, frozen=True, gc=False):
     """Why `one` can't change it, and what to do instead; else empty."""
 
 
-class UntaggedShape(msgspec.Struct, frozen=True):
+class UntaggedSchema(msgspec.Struct, frozen=True):
     """The jobs that run more than once when a cluster of one node grows."""
 
     nodes: list[str]
     """The nodes that are alive."""
-    jobs: list[UntaggedJobShape]
+    jobs: list[UntaggedJobSchema]
     """With one node, all jobs without tags. With several, those from the time when there was one, unless somebody has
     chosen `all` for them."""
 
 
-class UntaggedChoiceShape(msgspec.Struct, frozen=True):
+class UntaggedChoiceSchema(msgspec.Struct, frozen=True):
     """What a choice for jobs without tags has done."""
 
     jobs: list[str]
     """The jobs that run once from now on, or with `all`, that stay on every node."""
-    unchanged: list[UntaggedJobShape]
+    unchanged: list[UntaggedJobSchema]
     """The jobs that `one` can't change."""
     more: bool
     """Whether there are too many jobs for one request, so that it has to be repeated."""
@@ -68,62 +68,62 @@ class UntaggedChoiceShape(msgspec.Struct, frozen=True):
 
 @dataclass(eq=False, repr=False)
 class UntaggedRoutes(ContextResource, tag="cluster"):
-    _alarms: Alarms
+    _alarms: AlarmWriter
 
-    @route("GET /v1/untagged", Need.VIEW_ALL)
-    async def untagged(self, request: web.Request) -> UntaggedShape:
+    @route("GET /v1/untagged", Permission.VIEW_ALL)
+    async def untagged(self, request: web.Request) -> UntaggedSchema:
         """The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by
         name."""
         nodes = nodes_of(self._cluster)
-        jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._undecided_jobs()]
-        return UntaggedShape([node.name for node in nodes if node.alive], jobs)
+        jobs = [UntaggedJobSchema(job.name, explain_untaggable(job, nodes)) for job in self._undecided_jobs()]
+        return UntaggedSchema([node.name for node in nodes if node.is_alive], jobs)
 
-    @route("POST /v1/untagged", Need.ADMIN, errors=[404, 409, 503, 507])
-    async def choose_for_untagged(self, request: web.Request, body: _ChoiceBody) -> UntaggedChoiceShape:
+    @route("POST /v1/untagged", Permission.ADMIN, errors=[404, 409, 503, 507])
+    async def choose_for_untagged(self, request: web.Request, body: _ChoiceBody) -> UntaggedChoiceSchema:
         """Choose where these jobs run. That ends the alarm `untagged`.
 
         run_on: `one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node.
         jobs: With `one`, change only these jobs. They may be any without tags.
         200: What was done. Repeat the request while `more` is true."""
-        if body.run_on is Placement.ONE:
-            return await self._limit_to_one_node(body.jobs, by(request))
+        if body.run_on is UntaggedPlacement.ONE:
+            return await self._limit_to_one_node(body.jobs, author_of(request))
         if body.jobs:
             raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
         jobs = self._undecided_jobs()
         if jobs:
-            await self._alarms.accept_untagged(max(job.created for job in jobs), by=by(request))
-        await self._alarms.end(ALARM, "Jobs without tags are meant to run on every node.")
-        return UntaggedChoiceShape([job.name for job in jobs], [], more=False)
+            await self._alarms.accept_untagged(max(job.created for job in jobs), by=author_of(request))
+        await self._alarms.end(UNTAGGED_ALARM, "Jobs without tags are meant to run on every node.")
+        return UntaggedChoiceSchema([job.name for job in jobs], [], more=False)
 
     def _undecided_jobs(self) -> list[Job]:
         """Return the jobs without tags for which nobody has chosen yet, sorted by name."""
         jobs = (job.value for job in self._context.job_json.jobs())
-        if is_alone(nodes_of(self._cluster)):
+        if is_single_node(nodes_of(self._cluster)):
             return [*filter(is_untagged, jobs)]
         growth = self._mirror.get(GROWTH, None)
-        return (Growth() if growth is None else growth.value).undecided(jobs)
+        return (SingleNodeJobs() if growth is None else growth.value).find_undecided(jobs)
 
-    async def _limit_to_one_node(self, named: Sequence[str], author: str) -> UntaggedChoiceShape:
+    async def _limit_to_one_node(self, named: Sequence[str], author: str) -> UntaggedChoiceSchema:
         """Tag the `named` jobs, or else all undecided jobs, so that each runs on one server."""
         nodes = nodes_of(self._cluster)
-        jobs = [self._context.job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
-        obstacles = {job.name: obstacle(job, nodes) for job in jobs if is_untagged(job)}
+        jobs = [self._context.require_job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
+        obstacles = {job.name: explain_untaggable(job, nodes) for job in jobs if is_untagged(job)}
         names = [name for name, why in obstacles.items() if not why]
         changed: list[str] = []
-        for start in range(0, min(len(names), MOST_CHANGED), _MAX_CONCURRENT_WRITES):
+        for start in range(0, min(len(names), MAX_CHANGED_JOBS), _MAX_CONCURRENT_WRITES):
             part = names[start : start + _MAX_CONCURRENT_WRITES]
             changed += filter(None, await asyncio.gather(*(self._tag(name, author) for name in part)))
-        if not multiplied(self._undecided_jobs(), nodes):
-            await self._alarms.end(ALARM)
-        unchanged = [UntaggedJobShape(name, why) for name, why in obstacles.items() if why]
-        return UntaggedChoiceShape(changed, unchanged, more=len(names) > MOST_CHANGED)
+        if not find_multiplied_jobs(self._undecided_jobs(), nodes):
+            await self._alarms.end(UNTAGGED_ALARM)
+        unchanged = [UntaggedJobSchema(name, why) for name, why in obstacles.items() if why]
+        return UntaggedChoiceSchema(changed, unchanged, more=len(names) > MAX_CHANGED_JOBS)
 
     async def _tag(self, name: str, author: str) -> str | None:
         """Tag a job unless it has tags by now. Return its name, or None if it has been deleted meanwhile."""
         try:
             await self._catalog.jobs.change(
-                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER), by=author
+                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER_TAGS), by=author
             )
-        except JobNotFound:
+        except JobNotFoundError:
             return None
         return name

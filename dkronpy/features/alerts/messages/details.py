@@ -11,29 +11,29 @@ from typing import Final
 from urllib.parse import quote
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import Flapping, Problem, Trend
-from dkronpy.core.model.runs.execution import OF_FIRES, Execution, Reason, State
-from dkronpy.core.model.runs.explanation import advice, failure
-from dkronpy.core.planner.missing_nodes import listed
-from dkronpy.core.schedule.wording import Clock, clock, span
+from dkronpy.core.model.outage import DurationTrend, Flapping, OutageKind
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, State
+from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
+from dkronpy.core.planner.missing_nodes import join_names_with_verb
+from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_formatter
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence
-from dkronpy.features.alerts.messages.message import Link, Section, counted, sentence
-from dkronpy.features.alerts.messages.one_job import Standing, describe, headline, remark
-from dkronpy.util.plain_text import MAX_LINE, join_names, plain
+from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
+from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
+from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, pluralize, to_sentence
+from dkronpy.util.plain_text import MAX_LINE_CHARS, join_names, sanitize_text
 
-Row = tuple[str, str]
+LabelAndValue = tuple[str, str]
 
 
-def details(facts: Facts, job: JobFacts, title: str = "") -> Iterator[Section]:
+def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Iterator[MessageSection]:
     """Yield the sections of a message that describe one job."""
-    format_time, subject = clock(job.job, facts.now), job.subject
+    format_time, subject = job_time_formatter(job.job, facts.now), job.subject
     # A receiver that was notified of the failure only needs to learn that it is over.
-    is_known_recovery = subject.ended > 0 and (facts.is_known(job) or subject.flapping is not None)
-    execution = job.failed[0] if job.failed and not is_known_recovery else None
-    yield Section(
+    is_known_recovery = subject.ended > 0 and (facts.was_outage_notified(job) or subject.flapping is not None)
+    execution = job.failed_executions[0] if job.failed_executions and not is_known_recovery else None
+    yield MessageSection(
         title,
-        text=sentence(remark(facts, job)),
+        text=to_sentence(explain_occasion(facts, job)),
         facts=tuple(_job_rows(facts, job, execution, format_time)),
         caption="Changed since it last worked:",
         items=() if subject.outage.ended else tuple(_describe_changes(job, execution, format_time)),
@@ -43,14 +43,14 @@ def details(facts: Facts, job: JobFacts, title: str = "") -> Iterator[Section]:
     )
     # Without the dashboard's address there are no links, so the message shows commands instead.
     if not facts.public_url and job.job is not None and not subject.ended and subject.trend is None:
-        rows: list[Row] = []
+        rows: list[LabelAndValue] = []
         if blocker := _blocking_job(job):
             rows.append(("To see why", f"dkron job explain {blocker}"))
         if _can_rerun_help(job, execution):
             rows.append(("To run it now", f"dkron job run {subject.name}"))
-        if job.may_be_taken:
-            rows += commands(subject.name)
-        yield Section(facts=tuple(rows))
+        if job.can_be_acknowledged:
+            rows += mute_commands(subject.name)
+        yield MessageSection(facts=tuple(rows))
 
 
 # ---- What happened.
@@ -60,15 +60,21 @@ _MAX_SHOWN_EDITS: Final = 5
 _MAX_NOTE_LINES: Final = 3
 
 
-def _job_rows(facts: Facts, job: JobFacts, execution: Execution | None, format_time: Clock) -> Iterator[Row]:
+def _job_rows(
+    facts: MessageFacts, job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter
+) -> Iterator[LabelAndValue]:
     subject = job.subject
     if job.job is not None:
-        rows = {"Job": job.job.displayname, "Owner": owner(job.job), "Notes": "" if subject.ended else notes(job.job)}
+        rows = {
+            "Job": job.job.displayname,
+            "Owner": format_owner(job.job),
+            "Notes": "" if subject.ended else summarize_notes(job.job),
+        }
         yield from (row for row in rows.items() if row[1])
     if subject.trend is not None:
-        yield "Took", f"{span(subject.trend.first)} on {format_time(subject.trend.since)}"
-        slowdown = span(_daily_slowdown(facts, subject.trend))
-        yield "Takes now", f"{span(subject.trend.last)}, about {slowdown} more each day"
+        yield "Took", f"{format_span(subject.trend.first)} on {format_time(subject.trend.since)}"
+        slowdown = format_span(_daily_slowdown(facts, subject.trend))
+        yield "Takes now", f"{format_span(subject.trend.last)}, about {slowdown} more each day"
         return
     if subject.flapping is not None:
         yield from _flapping_rows(facts, job, subject.flapping, format_time)
@@ -79,79 +85,84 @@ def _job_rows(facts: Facts, job: JobFacts, execution: Execution | None, format_t
     yield from _outage_rows(facts, job, format_time)
 
 
-def owner(job: Job) -> str:
+def format_owner(job: Job) -> str:
     """Return the name and mail address of the job's owner. Either may be missing."""
     return f"{job.owner} ({job.owner_email})" if job.owner and job.owner_email else job.owner or job.owner_email
 
 
-def notes(job: Job) -> str:
+def summarize_notes(job: Job) -> str:
     """Return the first lines of the job's notes as one line, without Markdown's headings and fences."""
-    lines = [line.strip() for line in plain(job.notes).split("\n")]
+    lines = [line.strip() for line in sanitize_text(job.notes).split("\n")]
     lines = [line for line in lines if line.strip("#=-*_") and not line.startswith(("```", "~~~"))]
     first_lines = [
         f"{line.strip('# :')}:" if line.lstrip("#").startswith(" ") else line for line in lines[:_MAX_NOTE_LINES]
     ]
     text = " ".join([*first_lines, "…"] if len(lines) > _MAX_NOTE_LINES else first_lines)
-    return textwrap.shorten(text, MAX_LINE, placeholder=" …", break_on_hyphens=False)
+    return textwrap.shorten(text, MAX_LINE_CHARS, placeholder=" …", break_on_hyphens=False)
 
 
-def _flapping_rows(facts: Facts, job: JobFacts, flapping: Flapping, format_time: Clock) -> Iterator[Row]:
+def _flapping_rows(
+    facts: MessageFacts, job: SubjectFacts, flapping: Flapping, format_time: TimeFormatter
+) -> Iterator[LabelAndValue]:
     longest_streak = max(flapping.longest, flapping.streak)
-    runs = f"{flapping.failures} of {counted(flapping.runs, 'run')} since {format_time(flapping.since)}"
+    runs = f"{flapping.failures} of {pluralize(flapping.runs, 'run')} since {format_time(flapping.since)}"
     yield "Went wrong", runs + (f", up to {longest_streak} in a row" if longest_streak > 1 else "")
     if not flapping.ended:
-        yield "Last time", describe(job, facts.now).of("It")
+        yield "Last time", describe_problem(job, facts.now).format_for("It")
 
 
-def _outage_rows(facts: Facts, job: JobFacts, format_time: Clock) -> Iterator[Row]:
+def _outage_rows(facts: MessageFacts, job: SubjectFacts, format_time: TimeFormatter) -> Iterator[LabelAndValue]:
     """Yield the rows that say from when until when the job did not work."""
     subject, outage = job.subject, job.subject.outage
-    failed = outage.problem is Problem.FAILED
-    since = format_time(outage.since) + ("" if outage.blocked_by else f" ({counted(outage.count, 'run')})")
+    failed = outage.problem is OutageKind.FAILED
+    since = format_time(outage.since) + ("" if outage.blocked_by else f" ({pluralize(outage.count, 'run')})")
     if not outage.ended:
         if outage.count > 1 or outage.blocked_by:
             yield "Failing since" if failed else "Since", since
-        if job.success is not None:
+        if job.last_success is not None:
             same = ", with the same definition" if job.changes == () else ""
-            yield "Last worked", format_time(job.success.finished) + same
+            yield "Last worked", format_time(job.last_success.finished) + same
         return
-    works = not job.relapsed and headline(facts, job).standing not in (Standing.CLOSED, Standing.UNBLOCKED)
+    works = not job.is_broken_again and write_headline(facts, job).condition not in (
+        JobCondition.CLOSED,
+        JobCondition.UNBLOCKED,
+    )
     if subject.flapping is None:
         yield "Failed from" if failed else "From", since
-        duration = span(outage.ended - outage.since)
+        duration = format_span(outage.ended - outage.since)
         yield "Working since" if works else "Until", f"{format_time(outage.ended)}, {duration} later"
     elif works:
         yield "Working since", format_time(outage.ended)
 
 
-def _execution_rows(job: JobFacts, execution: Execution, format_time: Clock) -> Iterator[Row]:
+def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFormatter) -> Iterator[LabelAndValue]:
     """Yield the rows that say where the execution ran, when it was due, how late it was, and how long it took."""
     if len(job.run) == 1 and execution.node:
         yield "Node", execution.node
     elif len(job.run) > 1:
-        nodes = [failed.node for failed in job.failed]
-        yield "Failed on" if execution.state.final else "Runs on", join_names(nodes)
+        nodes = [failed.node for failed in job.failed_executions]
+        yield "Failed on" if execution.state.is_final else "Runs on", join_names(nodes)
     by = f" by {execution.origin.by}" if execution.origin is not None and execution.origin.by else ""
     late = execution.started - execution.fire if execution.started and execution.fire else 0
-    delay = f", started {span(late)} late" if late >= SECOND else ""
-    label = "Due" if execution.trigger in OF_FIRES else "Triggered"
+    delay = f", started {format_span(late)} late" if late >= SECOND else ""
+    label = "Due" if execution.trigger in FIRE_TRIGGERS else "Triggered"
     yield label, format_time(execution.fire or execution.group) + by + delay
     if execution.started and execution.finished and execution.state is not State.LOST:
-        yield "Ran for", span(execution.finished - execution.started)
+        yield "Ran for", format_span(execution.finished - execution.started)
     if job.error_line and execution.exit_code is not None:  # otherwise the subject line shows the result
-        yield "Result", failure(execution)
+        yield "Result", explain_failure(execution)
     if execution.attempt > 1 or job.retry_cancelled:
         yield "Attempts", f"{execution.attempt}{'; the next one was cancelled' if job.retry_cancelled else ''}"
 
 
-def _describe_changes(job: JobFacts, execution: Execution | None, format_time: Clock) -> Iterator[str]:
+def _describe_changes(job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter) -> Iterator[str]:
     """Yield a sentence for each difference from the job's last success: its definition, node and duration."""
     for change in (job.changes or ())[-_MAX_SHOWN_EDITS:]:
         fields = ", ".join(change.fields[:_MAX_LISTED_FIELDS])
         if len(change.fields) > _MAX_LISTED_FIELDS:
-            fields += f" and {counted(len(change.fields) - _MAX_LISTED_FIELDS, 'more field')}"
+            fields += f" and {pluralize(len(change.fields) - _MAX_LISTED_FIELDS, 'more field')}"
         yield f"{change.edit.by or 'Someone'} changed {fields} on {format_time(change.edit.since)}."
-    success = job.success
+    success = job.last_success
     if success is None or execution is None or len(job.run) != 1 or not execution.node:
         return
     if success.node != execution.node:
@@ -159,99 +170,103 @@ def _describe_changes(job: JobFacts, execution: Execution | None, format_time: C
     if execution.started and execution.finished and success.started and execution.state is not State.LOST:
         duration, earlier_duration = execution.finished - execution.started, success.finished - success.started
         if max(duration, earlier_duration) > SECOND and not earlier_duration / 2 <= duration <= earlier_duration * 2:
-            yield f"It took {span(earlier_duration)} then, and {span(duration)} now."
+            yield f"It took {format_span(earlier_duration)} then, and {format_span(duration)} now."
 
 
 # ---- What to do.
 
-NOTHING_TO_DO: Final = "You don't have to do anything."
-NOT_REPEATED: Final = "Runs that failed or were missed are not repeated: if their work is missing, start new ones."
+NOTHING_TO_DO_ADVICE: Final = "You don't have to do anything."
+NOT_REPEATED_ADVICE: Final = (
+    "Runs that failed or were missed are not repeated: if their work is missing, start new ones."
+)
 _MAX_FORECAST_DAYS: Final = 365
 
 
-def _advise(facts: Facts, job: JobFacts, execution: Execution | None, format_time: Clock) -> Iterator[str]:
+def _advise(
+    facts: MessageFacts, job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter
+) -> Iterator[str]:
     """Yield sentences that tell the reader what to do next. Some may be empty."""
-    subject, condition = job.subject, headline(facts, job).standing
-    if condition is Standing.CLOSED:
+    subject, condition = job.subject, write_headline(facts, job).condition
+    if condition is JobCondition.CLOSED:
         yield "It had not recovered."
-    elif condition is Standing.RELAPSED:
+    elif condition is JobCondition.RELAPSED:
         yield "Its newest run shows what is wrong now."
-    elif condition.good:
+    elif condition.is_good:
         yield recovery_advice(facts, [job])
     elif job.job is None:
         yield "The job has been deleted since."
     elif subject.trend is not None:
         yield from _extrapolate_trend(facts, job, job.job, subject.trend)
     else:
-        yield waiting(job) and f"{waiting(job)}."
+        yield describe_blocked_jobs(job) and f"{describe_blocked_jobs(job)}."
         yield from _suggest_fix(facts, job, execution)
         if job.job.disabled:
             yield "The job is disabled now."
-        elif job.next is not None and subject.outage.problem not in (Problem.LATE, Problem.LONG):
-            yield f"Its next run is due on {format_time(job.next)}."
+        elif job.next_fire is not None and subject.outage.problem not in (OutageKind.LATE, OutageKind.LONG):
+            yield f"Its next run is due on {format_time(job.next_fire)}."
 
 
-def recovery_advice(facts: Facts, jobs: Iterable[JobFacts]) -> str:
+def recovery_advice(facts: MessageFacts, jobs: Iterable[SubjectFacts]) -> str:
     """Return what is left to do about jobs that work again."""
-    sentences = [NOTHING_TO_DO] if facts.reassures else []
-    if any(job.subject.outage.problem in (Problem.FAILED, Problem.MISSED) for job in jobs):
-        sentences.append(NOT_REPEATED)
+    sentences = [NOTHING_TO_DO_ADVICE] if facts.is_all_clear else []
+    if any(job.subject.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) for job in jobs):
+        sentences.append(NOT_REPEATED_ADVICE)
     return " ".join(sentences)
 
 
-def waiting(job: JobFacts) -> str:
+def describe_blocked_jobs(job: SubjectFacts) -> str:
     """Return a clause that names the jobs that wait for `job`, or "" if there are none."""
-    return f"{listed(job.blocked, 'waits', 'wait')} for this" if job.blocked else ""
+    return f"{join_names_with_verb(job.blocked_jobs, 'waits', 'wait')} for this" if job.blocked_jobs else ""
 
 
-def _suggest_fix(facts: Facts, job: JobFacts, execution: Execution | None) -> Iterator[str]:
-    outage, condition = job.subject.outage, describe(job, facts.now).standing
+def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[str]:
+    outage, condition = job.subject.outage, describe_problem(job, facts.now).condition
     if outage.node:
         yield node_advice(outage.node, job.presence)
     match condition:
-        case Standing.UNUSUAL:
+        case JobCondition.UNUSUAL:
             yield "Check whether it did its work."
         case _ if outage.ended:  # the job is flapping, and is between two outages
             yield "It works at the moment. Look for what the bad runs have in common."
-        case Standing.BLOCKED if outage.problem is Problem.LATE:
+        case JobCondition.BLOCKED if outage.problem is OutageKind.LATE:
             yield f"Check why {outage.blocked_by} takes so long: this job runs after it."
-        case Standing.BLOCKED:
+        case JobCondition.BLOCKED:
             yield f"Fix {outage.blocked_by} and run it again: this job runs after it."
-        case Standing.REPLACED:
+        case JobCondition.REPLACED:
             yield "Check whether it hangs. If it needs that long, run it less often, or change its concurrency."
-        case Standing.MISSED if execution is not None and execution.reason == Reason.PAUSED:
+        case JobCondition.MISSED if execution is not None and execution.reason == Reason.PAUSED:
             yield "The end of the pause does not bring this run back: if its work is needed, run the job."
-        case Standing.RUNNING:
+        case JobCondition.RUNNING:
             yield "Check whether it still makes progress, and kill it if it hangs."
             yield "If it needs that long, raise expected in its definition."
-        case Standing.LONG:
+        case JobCondition.LONG:
             yield "If it needs that long, raise expected in its definition."
-        case Standing.LATE:
+        case JobCondition.LATE:
             yield "If such delays are normal, raise grace in its definition."
-        case Standing.WAITING:
+        case JobCondition.WAITING:
             yield "It starts as soon as it can."
             yield "" if outage.node else "Check what it waits for."
-        case Standing.FAILED if outage.node or (execution is not None and execution.state is State.LOST):
+        case JobCondition.FAILED if outage.node or (execution is not None and execution.state is State.LOST):
             yield "Check whether it did its work before you run it again."
-        case Standing.FAILED:
+        case JobCondition.FAILED:
             yield "Fix the cause, then run the job again."
         case _ if not outage.node:
-            yield advice("" if execution is None else execution.reason)
+            yield advice_for_reason("" if execution is None else execution.reason)
         case _:
-            yield advice("") if job.presence is Presence.BACK else ""
+            yield advice_for_reason("") if job.presence is NodePresence.BACK else ""
 
 
-def node_advice(node: str, presence: Presence) -> str:
+def node_advice(node: str, presence: NodePresence) -> str:
     """Return what to do about a node whose absence caused an outage."""
     return {
-        Presence.AWAY: f"Start {node} again.",
-        Presence.DRAINED: f'To let {node} take runs again, enter "dkron node undrain {node}".',
-        Presence.BACK: f"{node} is back.",
-        Presence.UNKNOWN: f"Check that {node} can take runs.",
+        NodePresence.AWAY: f"Start {node} again.",
+        NodePresence.DRAINED: f'To let {node} take runs again, enter "dkron node undrain {node}".',
+        NodePresence.BACK: f"{node} is back.",
+        NodePresence.UNKNOWN: f"Check that {node} can take runs.",
     }[presence]
 
 
-def _extrapolate_trend(facts: Facts, job: JobFacts, definition: Job, trend: Trend) -> Iterator[str]:
+def _extrapolate_trend(facts: MessageFacts, job: SubjectFacts, definition: Job, trend: DurationTrend) -> Iterator[str]:
     """Yield sentences that predict when a job that gets slower each day will reach its time limits."""
     limits = {
         "its timeout": _read_timeout(definition),
@@ -261,15 +276,15 @@ def _extrapolate_trend(facts: Facts, job: JobFacts, definition: Job, trend: Tren
     daily, coming = _daily_slowdown(facts, trend), list[str]()
     for name, limit in sorted(limits.items(), key=lambda pair: pair[1]):
         if 0 < limit <= trend.last:
-            yield f"It already takes longer than {name} ({span(limit)})."
+            yield f"It already takes longer than {name} ({format_span(limit)})."
         elif limit and daily and (days := round((limit - trend.last) / daily)) <= _MAX_FORECAST_DAYS:
-            coming.append(f"{name} ({span(limit)}) in about {counted(max(days, 1), 'day')}")
+            coming.append(f"{name} ({format_span(limit)}) in about {pluralize(max(days, 1), 'day')}")
     if coming:
         yield f"At this rate, it will reach {', and '.join(coming)}."
     yield "Find out what grows, such as its input or a table that it reads."
 
 
-def _daily_slowdown(facts: Facts, trend: Trend) -> DurationNs:
+def _daily_slowdown(facts: MessageFacts, trend: DurationTrend) -> DurationNs:
     """Return by how much the job's runs get longer each day."""
     return max(trend.last - trend.first, 0) * DAY // max(facts.notification.made - trend.since, DAY)
 
@@ -287,46 +302,50 @@ def _read_timeout(job: Job) -> DurationNs:
 _SUGGESTED_SILENCE_DURATION: Final = "2h"
 
 
-def _build_links(facts: Facts, job: JobFacts, execution: Execution | None) -> Iterator[Link]:
+def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[MessageLink]:
     """Yield links to the failed execution, and to the actions that the reader can take."""
     if not facts.public_url or job.job is None:
         return
     page = job_url(facts, job)
-    ran = execution is not None and execution.state.ran and not execution.waits and not job.relapsed
-    yield Link("Details", f"{page}/executions/{quote(execution.id)}" if execution is not None and ran else page)
+    ran = (
+        execution is not None and execution.state.may_have_run and not execution.is_waiting and not job.is_broken_again
+    )
+    yield MessageLink("Details", f"{page}/executions/{quote(execution.id)}" if execution is not None and ran else page)
     if blocker := _blocking_job(job):
-        yield Link(f"Open {blocker}", _dashboard_url(facts, blocker))
-    if job.take_url:
-        yield Link("Take it", job.take_url)
+        yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
+    if job.acknowledge_url:
+        yield MessageLink("Take it", job.acknowledge_url)
     if _can_rerun_help(job, execution):
-        yield Link("Run it now", f"{page}?dialog=run")
-    if job.may_be_taken:
-        yield Link("Silence", f"{page}?dialog=silence")
+        yield MessageLink("Run it now", f"{page}?dialog=run")
+    if job.can_be_acknowledged:
+        yield MessageLink("Silence", f"{page}?dialog=silence")
 
 
-def commands(name: str) -> tuple[Row, ...]:
+def mute_commands(name: str) -> tuple[LabelAndValue, ...]:
     """Return the commands that acknowledge a job's failure and that silence the job."""
     silence = f"dkron job silence {name} --for {_SUGGESTED_SILENCE_DURATION}"
     return ("To take it", f"dkron job ack {name}"), ("To silence it", silence)
 
 
-def _blocking_job(job: JobFacts) -> str:
+def _blocking_job(job: SubjectFacts) -> str:
     """Return the name of the broken job for which `job` still waits, or ""."""
     return "" if job.subject.outage.ended else job.subject.outage.blocked_by
 
 
-def _can_rerun_help(job: JobFacts, execution: Execution | None) -> bool:
+def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
     """Return false if the job is started outside the cluster, is only slow, or waits for another run or job."""
-    if job.job is None or job.job.external or job.subject.trend is not None or _blocking_job(job):
+    if job.job is None or job.job.is_external or job.subject.trend is not None or _blocking_job(job):
         return False
-    return execution is None or (execution.state.final and execution.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL))
+    return execution is None or (
+        execution.state.is_final and execution.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL)
+    )
 
 
-def job_url(facts: Facts, job: JobFacts | None) -> str:
+def job_url(facts: MessageFacts, job: SubjectFacts | None) -> str:
     """Return the dashboard's URL for a job, or else for the overview. Return "" if `public-url` is not set."""
     return _dashboard_url(facts, "" if job is None or job.job is None else job.subject.name)
 
 
-def _dashboard_url(facts: Facts, job: str) -> str:
+def _dashboard_url(facts: MessageFacts, job: str) -> str:
     page = job and f"jobs/{quote(job)}"
     return f"{facts.public_url}/ui/#/{page}" if facts.public_url else ""

@@ -5,16 +5,16 @@ from __future__ import annotations
 from enum import StrEnum
 
 from dkronpy.core.model.faults import HealthCheck
-from dkronpy.core.model.outage import Problem
-from dkronpy.core.schedule.wording import clock, span
+from dkronpy.core.model.outage import OutageKind
+from dkronpy.core.schedule.wording import format_span, job_time_formatter
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence
-from dkronpy.features.alerts.messages.message import Section, sentence
-from dkronpy.features.alerts.model.notification import title_of
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
+from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
+from dkronpy.features.alerts.messages.message import MessageSection, to_sentence
+from dkronpy.features.alerts.model.notification import alarm_title
 
 
-class Unrepaired(StrEnum):
+class UnrepairedEnd(StrEnum):
     """Templates for the closing text of an alarm that ends because its node is gone, not because it was repaired."""
 
     REMOVED = "{of} is no longer a member of the cluster."
@@ -23,61 +23,63 @@ class Unrepaired(StrEnum):
     LONG_GONE = "{of} has been gone for an hour, and its alarm {name} with it."
 
 
-def end_text(template: str, alarm: str) -> str:
+def format_alarm_end(template: str, alarm: str) -> str:
     """Fill in the closing text of an alarm. For the alarm `disk/n1`, `{name}` is `disk/n1` and `{of}` is `n1`."""
     return template.format(name=alarm, of=alarm.partition("/")[2] or "each of these nodes")
 
 
-def fault_title(fault: JobFacts) -> str:
+def fault_title(fault: SubjectFacts) -> str:
     """Return the current state of the alarm in a few words."""
     name, outage = fault.subject.name, fault.subject.outage
     if _is_node_back(fault):
         return f"{outage.node} was gone, but is back"
     if not _is_repaired(fault):
-        return title_of(outage.title, outage.detail).rstrip(".") or name
-    if fault.presence is Presence.AWAY:
+        return alarm_title(outage.title, outage.detail).rstrip(".") or name
+    if fault.presence is NodePresence.AWAY:
         return f"{outage.node} was back, but is away again"
     check = _find_check(fault)
-    repaired = check.repaired_of.get(name.partition("/")[2], check.repaired)
-    return end_text(repaired, name) if "/" in name else sentence(end_text(repaired, name)).rstrip(".")
+    repaired = check.resolved_text_by_subject.get(name.partition("/")[2], check.resolved_text)
+    return (
+        format_alarm_end(repaired, name) if "/" in name else to_sentence(format_alarm_end(repaired, name)).rstrip(".")
+    )
 
 
-def is_well(fault: JobFacts) -> bool:
+def is_resolved(fault: SubjectFacts) -> bool:
     """Return whether the alarm needs no attention: it has ended, its node is back, or it is a test."""
     outage = fault.subject.outage
-    over = outage.ended > 0 and fault.presence is not Presence.AWAY
-    return over or _is_node_back(fault) or outage.problem is Problem.TEST
+    over = outage.ended > 0 and fault.presence is not NodePresence.AWAY
+    return over or _is_node_back(fault) or outage.problem is OutageKind.TEST
 
 
-def fault_details(facts: Facts, fault: JobFacts, title: str = "") -> Section:
+def fault_section(facts: MessageFacts, fault: SubjectFacts, title: str = "") -> MessageSection:
     """Return the section below the fault's title. It adds no advice, because an alarm's text includes that."""
-    outage, format_time = fault.subject.outage, clock(None, facts.now)
+    outage, format_time = fault.subject.outage, job_time_formatter(None, facts.now)
     if outage.ended:
         rows = (
             ("Alarm", fault.subject.name),
             ("From", format_time(outage.since)),
-            ("To", f"{format_time(outage.ended)}, {span(outage.ended - outage.since)} later"),
+            ("To", f"{format_time(outage.ended)}, {format_span(outage.ended - outage.since)} later"),
         )
-        return Section(title, NOTHING_TO_DO if facts.reassures and _is_repaired(fault) else "", rows)
-    since = f"{format_time(outage.since)}, {span(facts.now - outage.since)} ago"
+        return MessageSection(title, NOTHING_TO_DO_ADVICE if facts.is_all_clear and _is_repaired(fault) else "", rows)
+    since = f"{format_time(outage.since)}, {format_span(facts.now - outage.since)} ago"
     if _is_node_back(fault):
-        return Section(title, "The alarm ends if the node stays.", (("Went away", since),))
-    text = outage.detail[len(title_of(outage.title, outage.detail)) :].lstrip()
-    return Section(title, text, (("Since", since),) if facts.now - outage.since > SECOND else ())
+        return MessageSection(title, "The alarm ends if the node stays.", (("Went away", since),))
+    text = outage.detail[len(alarm_title(outage.title, outage.detail)) :].lstrip()
+    return MessageSection(title, text, (("Since", since),) if facts.now - outage.since > SECOND else ())
 
 
-def _is_node_back(fault: JobFacts) -> bool:
+def _is_node_back(fault: SubjectFacts) -> bool:
     """Return whether the alarm's node is back although the alarm is still open. Alarms end with a delay."""
-    return fault.presence is Presence.BACK and not fault.subject.ended
+    return fault.presence is NodePresence.BACK and not fault.subject.ended
 
 
-def _is_repaired(fault: JobFacts) -> bool:
+def _is_repaired(fault: SubjectFacts) -> bool:
     name, outage = fault.subject.name, fault.subject.outage
     # The record has no field that says why the alarm ended, so its closing text is compared with the templates.
-    other_ends = (*Unrepaired, *_find_check(fault).other_ends)
-    return outage.ended > 0 and all(outage.detail != end_text(end, name) for end in other_ends)
+    other_ends = (*UnrepairedEnd, *_find_check(fault).other_end_texts)
+    return outage.ended > 0 and all(outage.detail != format_alarm_end(end, name) for end in other_ends)
 
 
-def _find_check(fault: JobFacts) -> HealthCheck:
+def _find_check(fault: SubjectFacts) -> HealthCheck:
     """Return the alarm's health check, or a default if another release has raised an alarm that is unknown here."""
     return fault.check or HealthCheck(name=fault.subject.name)

@@ -14,58 +14,61 @@ from typing import Any, Final, cast
 from msgspec.structs import replace
 
 from dkronpy.core.model.faults import HealthChecks
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.outage import Occasion, Outage, Problem
-from dkronpy.core.model.runs.common_cause import EXAMINED, error_line
+from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
+from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
 from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
-from dkronpy.core.model.runs.explanation import REPLACED, ending_signal
+from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS, SILENCES
-from dkronpy.features.alerts.messages.facts import Facts, JobChange, JobFacts, Presence, Success
+from dkronpy.features.alerts.messages.facts import JobChange, LastSuccess, MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.message import last_lines
-from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.store.silences import ActiveSilences
-from dkronpy.storage.catalog.chains import blockers, descendants
+from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.history.contract import History, HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import StoreError
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 log = logging.getLogger(__name__)
 
 # ---- Facts from the mirror, which is this server's in-memory copy of the store.
 
 
-def current(subject: Subject, mirror: Mirror, members: Iterable[Member], silences: ActiveSilences) -> JobFacts:
+def current_facts(
+    subject: NotificationSubject, mirror: Mirror, members: Iterable[Member], silences: ActiveSilences
+) -> SubjectFacts:
     """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
-    if not subject.outage.of_job:
-        return JobFacts(_refresh_alarm(subject, mirror), presence=_node_presence(subject, None, mirror, members))
+    if not subject.outage.concerns_job:
+        return SubjectFacts(_refresh_alarm(subject, mirror), presence=_node_presence(subject, None, mirror, members))
     stored, state = mirror.jobs.get(subject.name), mirror.states.get(subject.name)
     job = None if stored is None else stored.value
     relapsed = False
     if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
         if not subject.ended:
             subject = _refresh_job(subject, newest, state.value)
-        elif subject.occasion is not Occasion.CLOSED:
+        elif subject.occasion is not NotificationReason.CLOSED:
             relapsed = newest.is_broken()
     elif state is not None and subject.trend is None and not subject.ended:
         subject = _end_if_succeeded(subject, state.value)
-    acknowledgement = silences.taker(subject.name)
+    acknowledgement = silences.acknowledgement(subject.name)
     taken_by = None if acknowledgement is None else acknowledgement.by
-    return JobFacts(
+    return SubjectFacts(
         subject,
         job,
         presence=_node_presence(subject, job, mirror, members),
-        relapsed=relapsed,
-        taken_by=subject.by if subject.occasion is Occasion.TAKEN else taken_by,
+        is_broken_again=relapsed,
+        acknowledged_by=subject.by if subject.occasion is NotificationReason.TAKEN else taken_by,
     )
 
 
-def _end_if_succeeded(subject: Subject, state: JobState) -> Subject:
+def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> NotificationSubject:
     """Mark the subject as ended if its job has succeeded since. The job's state has no outage that would show this,
     because disabling a job deletes its outage."""
     outage, flapping, ended = subject.outage, subject.flapping, state.last_success or 0
@@ -74,12 +77,12 @@ def _end_if_succeeded(subject: Subject, state: JobState) -> Subject:
     return replace(subject, outage=replace(outage, ended=ended), flapping=flapping and replace(flapping, ended=ended))
 
 
-def _refresh_job(subject: Subject, newest: Outage, state: JobState) -> Subject:
+def _refresh_job(subject: NotificationSubject, newest: Outage, state: JobState) -> NotificationSubject:
     """Update a subject whose outage was open when the notification was created. `newest` is the latest outage."""
     outage, flapping = subject.outage, subject.flapping
     if newest.since < outage.since:
         return subject
-    if newest.problem is Problem.UNUSUAL and outage.problem is not Problem.UNUSUAL:  # unusual runs succeed
+    if newest.problem is OutageKind.UNUSUAL and outage.problem is not OutageKind.UNUSUAL:  # unusual runs succeed
         newest = replace(outage, ended=outage.ended or newest.since)
     if flapping is not None and state.flapping is not None and state.flapping.since == flapping.since:
         flapping = state.flapping
@@ -89,10 +92,10 @@ def _refresh_job(subject: Subject, newest: Outage, state: JobState) -> Subject:
     return replace(subject, outage=replace(newest, recovery_due=outage.recovery_due), flapping=flapping)
 
 
-def _refresh_alarm(subject: Subject, mirror: Mirror) -> Subject:
+def _refresh_alarm(subject: NotificationSubject, mirror: Mirror) -> NotificationSubject:
     """Update a subject that is an alarm. If the alarm is deleted, a later notification has the time of its end."""
     outage = subject.outage
-    if outage.ended or outage.problem is not Problem.FAULT:
+    if outage.ended or outage.problem is not OutageKind.FAULT:
         return subject
     if (stored := mirror.table(ALARMS).get(subject.name)) is not None and (alarm := stored.value).since == outage.since:
         return replace(subject, outage=replace(outage, ended=alarm.ended, detail=alarm.text, title=alarm.title))
@@ -105,58 +108,64 @@ def _refresh_alarm(subject: Subject, mirror: Mirror) -> Subject:
     return replace(subject, outage=next(ends, outage))
 
 
-def _node_presence(subject: Subject, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> Presence:
+def _node_presence(
+    subject: NotificationSubject, job: Job | None, mirror: Mirror, members: Iterable[Member]
+) -> NodePresence:
     name = subject.outage.node
     if name in mirror.drains:
-        return Presence.DRAINED
+        return NodePresence.DRAINED
     member = next((member for member in members if member.name == name), None) if name else None
-    if member is None or (member.alive and job is not None and member.has_lost(job.executor)):
-        return Presence.UNKNOWN
-    return Presence.BACK if member.alive else Presence.AWAY
+    if member is None or (member.is_alive and job is not None and member.has_lost_executor(job.executor)):
+        return NodePresence.UNKNOWN
+    return NodePresence.BACK if member.is_alive else NodePresence.AWAY
 
 
 def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
     """Return the dependent jobs that would run if the job `name` worked, direct children first."""
     dependents = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
-    return tuple(job.name for job in dependents if not (job.disabled or job.shadow) and name in blockers(mirror, job))
+    return tuple(
+        job.name
+        for job in dependents
+        if not (job.disabled or job.shadow) and name in find_blocking_ancestors(mirror, job)
+    )
 
 
 # ---- Facts that must be read from the run history and the store.
 
-DETAILED: Final = 3
-PATIENCE: Final = 10.0
+MAX_DETAILED_JOBS: Final = 3
+READ_TIMEOUT_SECONDS: Final = 10.0
 """How long to wait for the history, and again for the store. After that, the message is sent without their data."""
 _MAX_OUTPUT_POLLS: Final = 20
 _NEVER_RAN_STATES: Final = frozenset({State.SKIPPED, State.MISSED})
 
-Read = Callable[[JobFacts], Awaitable[JobFacts]]
+FactReader = Callable[[SubjectFacts], Awaitable[SubjectFacts]]
 
 
 @dataclass(eq=False, repr=False)
-class Gatherer:
+class FactGatherer:
     mirror: Mirror
     history: History
     members: Callable[[], Sequence[Member]]
     edits: Callable[[str], Awaitable[Sequence[Edit]]]
     """Returns a job's edits, oldest first."""
-    take_path: Callable[[str, TimeNs, str], Awaitable[str]]
+    acknowledge_path: Callable[[str, TimeNs, str], Awaitable[str]]
     """Returns the signed URL path that acknowledges a failure, given the job, the outage's start and the channel."""
     checks: HealthChecks
 
     async def gather(
         self, notification: Notification, now: TimeNs, public_url: str, *, separate: bool = False
-    ) -> Facts:
+    ) -> MessageFacts:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
         members, silences = self.members(), ActiveSilences(self.mirror.table(SILENCES), now)
         exclusions = Exclusions({name: stored.value for name, stored in self.mirror.calendars.items()})
         jobs = [
-            self._with_mirror_data(current(subject, self.mirror, members, silences).with_check(self.checks))
+            self._with_mirror_data(current_facts(subject, self.mirror, members, silences).with_check(self.checks))
             for subject in notification.subjects
         ]
         order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
-        for index in order if separate else order[:DETAILED]:
-            jobs[index] = _with_fires(replace(jobs[index], detailed=True), exclusions, now)
+        for index in order if separate else order[:MAX_DETAILED_JOBS]:
+            jobs[index] = _with_fires(replace(jobs[index], has_details=True), exclusions, now)
         order = [index for index in order if jobs[index].job is not None]
         with_link = partial(self._with_link, public_url, notification.channel)
         # The history and the store have separate timeouts, so that the message can use one if the other hangs.
@@ -164,101 +173,101 @@ class Gatherer:
             await _apply_readers(jobs, order, self._with_run, self._with_details),
             await _apply_readers(jobs, order, with_link, self._with_changes),
         ]
-        return Facts(notification, tuple(jobs), now, public_url, all(complete))
+        return MessageFacts(notification, tuple(jobs), now, public_url, all(complete))
 
-    def _with_mirror_data(self, facts: JobFacts) -> JobFacts:
+    def _with_mirror_data(self, facts: SubjectFacts) -> SubjectFacts:
         job, outage = facts.job, facts.subject.outage
         if job is None or facts.subject.trend is not None:
             return facts
         runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
-        is_running = any(run.group == outage.group and not run.state.final for run in runs)
-        group = outage.group if is_running and outage.problem is Problem.LONG else _last_run(outage)
+        is_running = any(run.group == outage.group and not run.state.is_final for run in runs)
+        group = outage.group if is_running and outage.problem is OutageKind.LONG else _last_run(outage)
         state = self.mirror.states.get(job.name)
         return replace(
             _with_attempts(facts, [run for run in runs if run.group == group]),
-            success=None if state is None else _success_before(state.value, outage),
-            blocked=() if outage.ended else _find_blocked_jobs(job.name, self.mirror),
+            last_success=None if state is None else _success_before(state.value, outage),
+            blocked_jobs=() if outage.ended else _find_blocked_jobs(job.name, self.mirror),
         )
 
-    async def _with_run(self, facts: JobFacts) -> JobFacts:
+    async def _with_run(self, facts: SubjectFacts) -> SubjectFacts:
         subject, outage = facts.subject, facts.subject.outage
         name, group = subject.name, _last_run(outage)
         if subject.trend is not None or not group:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
-            recorded = (await self.history.query(Query(job=name, group=group), limit=1000)).executions
+            recorded = (await self.history.query(ExecutionQuery(job=name, group=group), limit=1000)).executions
             facts = _with_attempts(facts, [*recorded, *facts.run])
         run = facts.run
         if not run:  # several fires that did not run may share a record
-            older = Query(job=name, states=_NEVER_RAN_STATES, until=group)
+            older = ExecutionQuery(job=name, states=_NEVER_RAN_STATES, until=group)
             shared = (await self.history.query(older, limit=1)).executions
             run = tuple(execution for execution in shared if execution.last >= group)
-        if outage.problem is Problem.LONG and _has_failed(run):  # the slow run has failed in the meantime
-            subject = replace(subject, outage=replace(outage, problem=Problem.FAILED, detail=""))
+        if outage.problem is OutageKind.LONG and _has_failed(run):  # the slow run has failed in the meantime
+            subject = replace(subject, outage=replace(outage, problem=OutageKind.FAILED, detail=""))
         return replace(facts, subject=subject, run=run)
 
-    async def _with_details(self, facts: JobFacts) -> JobFacts:
-        ran = [execution for execution in facts.failed if execution.state.ran]
-        if ran and (facts.detailed or not facts.subject.outage.recovery_due):
+    async def _with_details(self, facts: SubjectFacts) -> SubjectFacts:
+        ran = [execution for execution in facts.failed_executions if execution.state.may_have_run]
+        if ran and (facts.has_details or not facts.subject.outage.recovery_due):
             output = await self._read_output(ran[0])
-            shown = last_lines(output) if facts.detailed else ""
+            shown = last_lines(output) if facts.has_details else ""
             facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
-        if not facts.detailed or facts.subject.trend is not None:
+        if not facts.has_details or facts.subject.trend is not None:
             return facts
         outage = facts.subject.outage
         first = outage.group or outage.last or outage.since
-        before = Query(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
+        before = ExecutionQuery(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
         if successes := (await self.history.query(before, limit=1)).executions:
-            facts = replace(facts, success=_to_success(successes[0]))
+            facts = replace(facts, last_success=_to_success(successes[0]))
         return facts
 
     async def _read_output(self, execution: Execution) -> bytes:
         """Return the end of an execution's output. Poll for it, because it reaches the history after the result."""
         data = b""
         for _ in range(_MAX_OUTPUT_POLLS):
-            output = (await self.history.outputs([execution.key], tail=EXAMINED)).get(execution.key)
+            output = (await self.history.read_tails([execution.key], tail=EXAMINED_TAIL_BYTES)).get(execution.key)
             data = b"" if output is None else output.data
             if output is None or output.size >= execution.output_size:
                 break
             await asyncio.sleep(0.1)
         return data
 
-    async def _with_link(self, public_url: str, channel: str, facts: JobFacts) -> JobFacts:
-        if not (public_url and facts.may_be_taken):
+    async def _with_link(self, public_url: str, channel: str, facts: SubjectFacts) -> SubjectFacts:
+        if not (public_url and facts.can_be_acknowledged):
             return facts
         subject = facts.subject
         try:
-            path = await self.take_path(subject.name, (subject.flapping or subject.outage).since, channel)
+            path = await self.acknowledge_path(subject.name, (subject.flapping or subject.outage).since, channel)
         except StoreError as error:
             log.warning("a notification lacks the link that takes the failure: %s", error, extra={"job": subject.name})
             return facts
-        return replace(facts, take_url=public_url + path)
+        return replace(facts, acknowledge_url=public_url + path)
 
-    async def _with_changes(self, facts: JobFacts) -> JobFacts:
-        if not facts.detailed or facts.success is None:
+    async def _with_changes(self, facts: SubjectFacts) -> SubjectFacts:
+        if not facts.has_details or facts.last_success is None:
             return facts
         changes: list[JobChange] = []
         before = None
         for edit in await self.edits(facts.subject.name):
             after = edit.job
-            fields = tuple(_changed_fields(before.document(), after.document(before))) if before and after else ()
-            if fields and edit.since > facts.success.decided:
+            fields = tuple(_changed_fields(before.to_document(), after.to_document(before))) if before and after else ()
+            if fields and edit.since > facts.last_success.decided:
                 changes.append(JobChange(edit, fields))
             before = after
         return replace(facts, changes=tuple(changes))
 
 
-def _with_fires(facts: JobFacts, exclusions: Exclusions, now: TimeNs) -> JobFacts:
+def _with_fires(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:
     job = facts.job
     schedule = None if job is None else readable_schedule(job)
     fires = [] if job is None or schedule is None else exclusions.next_fires(job, schedule, now, 2)
-    return replace(facts, next=next(iter(fires), None), interval=fires[1] - fires[0] if len(fires) > 1 else 0)
+    return replace(facts, next_fire=next(iter(fires), None), interval=fires[1] - fires[0] if len(fires) > 1 else 0)
 
 
-async def _apply_readers(jobs: list[JobFacts], order: Sequence[int], *readers: Read) -> bool:
+async def _apply_readers(jobs: list[SubjectFacts], order: Sequence[int], *readers: FactReader) -> bool:
     """Apply each reader to the entries of `jobs` at the indexes in `order`. Return whether all reads succeeded."""
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(READ_TIMEOUT_SECONDS):
             for read in readers:
                 for index in order:
                     jobs[index] = await read(jobs[index])
@@ -278,12 +287,12 @@ def _changed_fields(before: Mapping[str, Any], after: Mapping[str, Any], path: s
             yield path + name
 
 
-def _detail_priority(facts: JobFacts) -> tuple[bool, ...]:
+def _detail_priority(facts: SubjectFacts) -> tuple[bool, ...]:
     """Return a sort key that puts the subjects first whose details help most. Alarms, recovered jobs, and jobs that
     only wait for a node or a parent come later."""
     subject, outage = facts.subject, facts.subject.outage
     is_waiting = bool(outage.node or outage.blocked_by)
-    return not outage.of_job, subject.ended > 0, not facts.urgent, is_waiting, not facts.broken
+    return not outage.concerns_job, subject.ended > 0, not facts.is_urgent, is_waiting, not facts.is_broken
 
 
 def _last_run(outage: Outage) -> int:
@@ -294,10 +303,10 @@ def _last_run(outage: Outage) -> int:
 def _has_failed(run: Sequence[Execution]) -> bool:
     """Return whether a run has ended without success. A skip doesn't count: an earlier run may still be going."""
     failures = [execution for execution in run if not execution.success and execution.state is not State.SKIPPED]
-    return len(failures) > 0 and all(execution.state.final for execution in run)
+    return len(failures) > 0 and all(execution.state.is_final for execution in run)
 
 
-def _with_attempts(facts: JobFacts, executions: Sequence[Execution]) -> JobFacts:
+def _with_attempts(facts: SubjectFacts, executions: Sequence[Execution]) -> SubjectFacts:
     """Add the newest attempt on each node. A cancelled retry explains nothing, so the attempt before it counts."""
     if not executions:
         return facts
@@ -312,29 +321,29 @@ def _with_attempts(facts: JobFacts, executions: Sequence[Execution]) -> JobFacts
 
 def _is_cancelled_retry(execution: Execution) -> bool:
     unstarted = not execution.started and execution.state in (State.KILLED, State.SKIPPED)
-    return execution.attempt > 1 and (unstarted or execution.error == REPLACED)
+    return execution.attempt > 1 and (unstarted or execution.error == REPLACED_ERROR)
 
 
 def _find_error_line(execution: Execution, output: bytes) -> str:
     """Return the output line that says why the execution failed. A killed program had no chance to write one."""
-    if execution.state is not State.FAILED or execution.error or ending_signal(execution.exit_code or 0):
+    if execution.state is not State.FAILED or execution.error or describe_signal(execution.exit_code or 0):
         return ""
     if not execution.check:
-        return one_line(error_line(output))
+        return to_single_line(find_error_line(output))
     status = output.partition(b"\n")[0].partition(b"|")[0]  # the status text of a Nagios-style check
-    return one_line(status.decode(errors="replace")) if len(output) < EXAMINED else ""
+    return to_single_line(status.decode(errors="replace")) if len(output) < EXAMINED_TAIL_BYTES else ""
 
 
-def _to_success(execution: Execution) -> Success:
-    return Success(
+def _to_success(execution: Execution) -> LastSuccess:
+    return LastSuccess(
         execution.decided or execution.group, execution.node, execution.started or 0, execution.finished or 0
     )
 
 
-def _success_before(state: JobState, outage: Outage) -> Success | None:
+def _success_before(state: JobState, outage: Outage) -> LastSuccess | None:
     """Return the job's last success if it was before the outage."""
     mark = state.last_good
     if mark is None or mark.finished > outage.since:
         return None
     group, _, node = parse_execution_id(mark.id)
-    return Success(group, node, mark.started or 0, mark.finished)
+    return LastSuccess(group, node, mark.started or 0, mark.finished)

@@ -13,9 +13,9 @@ import aiohttp
 import msgspec
 
 from dkronpy import __version__
-from dkronpy.util.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
-from dkronpy.util.net.requests import LONGEST_HEADER, as_written
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.net.proxies import PROXY_ERRORS, explain_proxy_error, proxy_middleware
+from dkronpy.util.net.requests import MAX_HEADER_BYTES, verbatim_url
+from dkronpy.util.plain_text import to_single_line
 from dkronpy.util.tls.outgoing import https_context
 
 # ---- Errors.
@@ -24,17 +24,17 @@ _SECRET_MATCH_CHARS: Final = 6
 """A response that shares this many consecutive characters with a secret may be quoting the secret."""
 
 
-class NotSent(Exception):
+class DeliveryError(Exception):
     """A message could not be sent. The error says why and what to do, and never contains a secret."""
 
 
-class Undeliverable(NotSent):
+class PermanentDeliveryError(DeliveryError):
     """The receiver has permanently rejected the message, so it must not be sent again."""
 
 
-def quoted(content: str, secrets: Iterable[str], limit: int = 200) -> str:
+def quote_response(content: str, secrets: Iterable[str], limit: int = 200) -> str:
     """Return `: RESPONSE` for appending to an error, or "" if the response may contain a part of a secret."""
-    text = one_line(content, limit)
+    text = to_single_line(content, limit)
     folded = content.lower()
     for secret in secrets:
         starts = range(max(len(secret) - _SECRET_MATCH_CHARS, 0) + 1)
@@ -46,19 +46,19 @@ def quoted(content: str, secrets: Iterable[str], limit: int = 200) -> str:
 
 # ---- Plain requests.
 
-CONNECT: Final = 10.0
-READ: Final = 30.0
+CONNECT_TIMEOUT_SECONDS: Final = 10.0
+READ_TIMEOUT_SECONDS: Final = 30.0
 _JSON_HEADERS: Final = {"Content-Type": "application/json"}
 _USER_AGENT_HEADERS: Final = {"User-Agent": f"dkron/{__version__}"}
 _RESPONSE_PREVIEW_BYTES: Final = 2000
 _MAX_RESPONSE_BYTES: Final = 1 << 20
 
 
-class Unreachable(NotSent):
+class ReceiverUnreachableError(DeliveryError):
     """The connection failed or timed out, so another server of the receiver may be worth trying."""
 
 
-class Refused(NotSent):
+class ReceiverStatusError(DeliveryError):
     """The response's status is not 2xx. `retry_after` has the seconds to wait, if the receiver has asked for that."""
 
     def __init__(self, text: str, retry_after: float | None) -> None:
@@ -66,7 +66,7 @@ class Refused(NotSent):
         self.retry_after = retry_after
 
 
-async def send(
+async def send_request(
     method: str,
     url: str,
     body: bytes | AsyncIterable[bytes],
@@ -82,13 +82,13 @@ async def send(
     Raises DeliveryError unless the status is 2xx. Errors name the `receiver`, and never contain `secrets`."""
     if login:
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
-    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT, sock_read=READ)
+    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=READ_TIMEOUT_SECONDS)
     session = aiohttp.ClientSession(
         headers=_USER_AGENT_HEADERS,
         timeout=timeout,
         cookie_jar=aiohttp.DummyCookieJar(),
-        middlewares=(by_proxy,),
-        max_field_size=LONGEST_HEADER,
+        middlewares=(proxy_middleware,),
+        max_field_size=MAX_HEADER_BYTES,
         connector=aiohttp.TCPConnector(ssl=https_context()),
     )
     try:
@@ -96,7 +96,7 @@ async def send(
             session,
             session.request(
                 method,
-                as_written(url),
+                verbatim_url(url),
                 data=body,
                 headers=headers,
                 allow_redirects=False,
@@ -107,24 +107,28 @@ async def send(
             while read and (more := await response.content.read(_MAX_RESPONSE_BYTES - len(content))):
                 content += more
     except TimeoutError:
-        raise Unreachable(f"{receiver} does not answer") from None
+        raise ReceiverUnreachableError(f"{receiver} does not answer") from None
     except PROXY_ERRORS as error:
-        raise Unreachable(f"{receiver} can't be reached: {proxy_problem(error)}") from None
+        raise ReceiverUnreachableError(f"{receiver} can't be reached: {explain_proxy_error(error)}") from None
     except aiohttp.ClientConnectorCertificateError:
-        raise NotSent(f"{receiver} has a certificate that is not valid here") from None
+        raise DeliveryError(f"{receiver} has a certificate that is not valid here") from None
     except aiohttp.ClientConnectorSSLError:
-        raise NotSent(f"{receiver} does not speak TLS: check whether its URL begins with http:// or https://") from None
+        raise DeliveryError(
+            f"{receiver} does not speak TLS: check whether its URL begins with http:// or https://"
+        ) from None
     except aiohttp.ClientConnectorError as error:
         number = error.os_error.errno or 0
         reason = os.strerror(number) if number > 0 else "its name is unknown"
-        raise Unreachable(f"{receiver} can't be reached ({reason}): check its URL") from None
+        raise ReceiverUnreachableError(f"{receiver} can't be reached ({reason}): check its URL") from None
     except (aiohttp.ClientError, OSError, ValueError) as error:  # their messages may contain the secret URL
-        raise NotSent(f"{receiver} can't be called ({type(error).__name__}): check its URL and headers") from None
+        raise DeliveryError(f"{receiver} can't be called ({type(error).__name__}): check its URL and headers") from None
     if not 200 <= response.status < 300:
-        why = quoted(content[:_RESPONSE_PREVIEW_BYTES].decode(errors="replace"), secrets)
+        why = quote_response(content[:_RESPONSE_PREVIEW_BYTES].decode(errors="replace"), secrets)
         wait = response.headers.get("Retry-After", "")
         seconds = float(wait) if response.status == 429 and re.fullmatch(r"[0-9]+(\.[0-9]+)?", wait) else None
-        raise Refused(f"{receiver} answered {response.status}{_status_advice(response.status)}{why}", seconds)
+        raise ReceiverStatusError(
+            f"{receiver} answered {response.status}{_status_advice(response.status)}{why}", seconds
+        )
     return content
 
 
@@ -145,7 +149,7 @@ _WEB_PAGE_PATTERN: Final = re.compile(rb"\s*<(?:!doctype html|html)", re.IGNOREC
 """A service's web site or a proxy's sign-in page may respond with status 200, although nothing was delivered."""
 
 
-def size(body: Json) -> int:
+def json_size(body: Json) -> int:
     return len(msgspec.json.encode(body))
 
 
@@ -158,11 +162,11 @@ async def get(url: str, service: str, *, authorization: str = "", secrets: Seque
     return await _call_service("GET", url, b"", service, authorization, secrets)
 
 
-def decoded(content: bytes, type: type[_Response], service: str) -> _Response:
+def decode_response(content: bytes, type: type[_Response], service: str) -> _Response:
     try:
         return msgspec.json.decode(content, type=type)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        raise NotSent(f"the server does not answer as {service} does: check its URL") from None
+        raise DeliveryError(f"the server does not answer as {service} does: check its URL") from None
 
 
 async def _call_service(
@@ -176,13 +180,15 @@ async def _call_service(
     retries = 0
     while True:
         try:
-            content = await send(method, url, body, receiver, headers=headers, secrets=secrets, read=True)
-        except Refused as error:
+            content = await send_request(method, url, body, receiver, headers=headers, secrets=secrets, read=True)
+        except ReceiverStatusError as error:
             if error.retry_after is None or error.retry_after > _MAX_RETRY_AFTER_SECONDS or retries == _MAX_RETRIES:
                 raise
             retries += 1
             await asyncio.sleep(error.retry_after)
             continue
         if _WEB_PAGE_PATTERN.match(content):
-            raise NotSent(f"{receiver} answered with a web page: check its URL, and that no sign-in is in front of it")
+            raise DeliveryError(
+                f"{receiver} answered with a web page: check its URL, and that no sign-in is in front of it"
+            )
         return content

@@ -21,14 +21,14 @@ import msgspec
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.alerts.messages.facts import topic
-from dkronpy.features.alerts.messages.http import NotSent, Undeliverable, quoted
-from dkronpy.features.alerts.messages.message import Message, as_html, as_text
-from dkronpy.features.alerts.model.channel import MAIL_ADDRESS, Encryption, Mail
+from dkronpy.features.alerts.messages.facts import common_topic
+from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, quote_response
+from dkronpy.features.alerts.messages.message import AlertMessage, as_html, as_text
+from dkronpy.features.alerts.model.channel import MAIL_ADDRESS_PATTERN, Encryption, Mail
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.util.loops import canonical_name
 from dkronpy.util.net.hosts import join_host_port
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 from dkronpy.util.tls.outgoing import default_context
 
 if TYPE_CHECKING:
@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
 # RFC 5321 (4.5.3.2) recommends these timeouts. A server may have delivered a mail that it has not confirmed yet, so
 # giving up earlier would send the mail twice.
-GREETING: Final = 300.0
-CONFIRMATION: Final = 600.0
+COMMAND_TIMEOUT_SECONDS: Final = 300.0
+CONFIRMATION_TIMEOUT_SECONDS: Final = 600.0
 TLS_PORT: Final = 465
 _NAME_LOOKUP_TIMEOUT_SECONDS: Final = 5.0
 _FQDN_PATTERN: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
@@ -60,24 +60,26 @@ class MailServer(msgspec.Struct, frozen=True):
     login_settings: str = "mail-username and mail-password"
 
     def __str__(self) -> str:
-        return f"the mail server {join_host_port(one_line(self.host, 100), self.port)}"
+        return f"the mail server {join_host_port(to_single_line(self.host, 100), self.port)}"
 
     @property
-    def local(self) -> bool:
+    def is_local(self) -> bool:
         try:
             return self.host == "localhost" or ipaddress.ip_address(self.host).is_loopback
         except ValueError:
             return False
 
 
-async def deliver(server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str) -> dict[str, NotSent]:
+async def deliver_mail(
+    server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str
+) -> dict[str, DeliveryError]:
     """Send a mail, and return an error for each address that the server rejects. The greeting uses `helo`, or else this
     machine's name. Raises DeliveryError for all other failures."""
     import aiosmtplib
 
     tls = server.encryption is Encryption.TLS or (server.encryption is Encryption.AUTO and server.port == TLS_PORT)
     # A local mail server usually has a self-signed certificate from its installation.
-    verify_certificate = not (server.local and server.encryption is Encryption.AUTO)
+    verify_certificate = not (server.is_local and server.encryption is Encryption.AUTO)
     sender = parseaddr(str(mail["From"]))[1]
     client = aiosmtplib.SMTP(
         hostname=server.host,
@@ -87,14 +89,16 @@ async def deliver(server: MailServer, mail: EmailMessage, receivers: Sequence[st
         start_tls=False,
         validate_certs=verify_certificate,
         tls_context=await asyncio.to_thread(default_context) if verify_certificate else None,
-        timeout=GREETING,
+        timeout=COMMAND_TIMEOUT_SECONDS,
     )
     try:
         await client.connect()
         await _greet(client, Encryption.TLS if tls else server.encryption)
         if server.username:
             await _log_in(client, server)
-        replies, _ = await client.send_message(mail, sender=sender, recipients=list(receivers), timeout=CONFIRMATION)
+        replies, _ = await client.send_message(
+            mail, sender=sender, recipients=list(receivers), timeout=CONFIRMATION_TIMEOUT_SECONDS
+        )
         refusals = [aiosmtplib.SMTPRecipientRefused(reply.code, reply.message, to) for to, reply in replies.items()]
     except aiosmtplib.SMTPRecipientsRefused as error:
         refusals = error.recipients
@@ -136,22 +140,22 @@ async def _greet(client: aiosmtplib.SMTP, encryption: Encryption) -> None:
 
 async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
     encrypted = client.get_transport_info("sslcontext") is not None
-    if not (encrypted or server.local or server.encryption is Encryption.NONE):
-        raise NotSent(
+    if not (encrypted or server.is_local or server.encryption is Encryption.NONE):
+        raise DeliveryError(
             f"{server} offers no encryption, so the password was not sent: use a port with encryption, such as 587, or "
             "a server that needs no login"
         )
     await client.login(server.username, server.password)
 
 
-def _to_delivery_error(server: MailServer, error: Exception, sender: str) -> NotSent:
+def _to_delivery_error(server: MailServer, error: Exception, sender: str) -> DeliveryError:
     """Convert an SMTP error. A 5xx reply to the sender, a receiver or the mail is permanent. A failed login is not,
     because it says nothing about the mail."""
     from aiosmtplib import SMTPDataError, SMTPRecipientRefused, SMTPSenderRefused
 
     is_about_mail = isinstance(error, SMTPSenderRefused | SMTPRecipientRefused | SMTPDataError)
     is_permanent = is_about_mail and error.code >= 500 and error.code != _LOGIN_REQUIRED_CODE
-    return (Undeliverable if is_permanent else NotSent)(_explain_error(server, error, sender))
+    return (PermanentDeliveryError if is_permanent else DeliveryError)(_explain_error(server, error, sender))
 
 
 def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
@@ -161,22 +165,24 @@ def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
     secrets = (server.password,)
     reply = ""
     if isinstance(error, aiosmtplib.SMTPResponseException):
-        reply = quoted(f"{error.code} {error.message}", secrets)
+        reply = quote_response(f"{error.code} {error.message}", secrets)
     match error:
         case aiosmtplib.SMTPAuthenticationError():
-            return f"{server} rejects the login of {one_line(server.username, 100)}: check {server.login_settings}"
+            return (
+                f"{server} rejects the login of {to_single_line(server.username, 100)}: check {server.login_settings}"
+            )
         case aiosmtplib.SMTPResponseException() if error.code == _LOGIN_REQUIRED_CODE:
             return f"{server} needs a login or encryption: check {server.login_settings}"
         case aiosmtplib.SMTPSenderRefused():
-            return f"{server} rejects the sender {one_line(sender, 100)}, which mail-from can change{reply}"
+            return f"{server} rejects the sender {to_single_line(sender, 100)}, which mail-from can change{reply}"
         case aiosmtplib.SMTPRecipientRefused():
-            return f"{server} rejects the receiver {one_line(error.recipient, 100)}{reply}"
+            return f"{server} rejects the receiver {to_single_line(error.recipient, 100)}{reply}"
         case aiosmtplib.SMTPHeloError():
             return f"{server} rejects this server's name, which mail-helo can change{reply}"
         case aiosmtplib.SMTPResponseException():
             return f"{server} does not accept the mail{reply}"
         case ssl.SSLCertVerificationError():
-            why = one_line(error.verify_message)
+            why = to_single_line(error.verify_message)
             return f"{server} has a certificate that is not trusted here ({why}): add its authority to the system's"
         case ssl.SSLError():
             return f"{server} does not speak TLS on this port: check {server.settings} and the encryption"
@@ -187,11 +193,13 @@ def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
         case aiosmtplib.SMTPServerDisconnected():
             return f"{server} closed the connection before it accepted the mail"
         case aiosmtplib.SMTPException():
-            return f"{server} can't take the mail{quoted(str(error), secrets)}"
+            return f"{server} can't take the mail{quote_response(str(error), secrets)}"
         case OSError():
-            return f"{server} can't be reached ({one_line(error.strerror or str(error))}): check {server.settings}"
+            return (
+                f"{server} can't be reached ({to_single_line(error.strerror or str(error))}): check {server.settings}"
+            )
         case _:
-            return f"{server} can't be used{quoted(str(error), secrets)}: check {server.settings}"
+            return f"{server} can't be used{quote_response(str(error), secrets)}: check {server.settings}"
 
 
 # ---- Composes mails, and chooses the mail server.
@@ -205,7 +213,7 @@ class Mailer:
     """Sends mails. Use the same object for all attempts of a mail, because it remembers who has received the mail."""
 
     def __init__(self) -> None:
-        self._final_results: dict[str, dict[str, NotSent | None]] = {}
+        self._final_results: dict[str, dict[str, DeliveryError | None]] = {}
         """The results of partly delivered mails, by mail id and address: None if delivered, or a permanent error."""
 
     async def send(
@@ -215,7 +223,9 @@ class Mailer:
         a receiver still lacks the mail, or PermanentDeliveryError if no retry can change that."""
         results = self._final_results.get(id, {})
         if remaining := [receiver for receiver in receivers if receiver not in results]:
-            results = results | dict.fromkeys(remaining) | await deliver(server, mail, remaining, settings.mail_helo)
+            results = (
+                results | dict.fromkeys(remaining) | await deliver_mail(server, mail, remaining, settings.mail_helo)
+            )
         self._final_results.pop(id, None)
         errors = [error for receiver in receivers if (error := results[receiver]) is not None]
         if not errors:
@@ -223,14 +233,14 @@ class Mailer:
         while len(self._final_results) >= _MAX_REMEMBERED_MAILS:
             del self._final_results[next(iter(self._final_results))]
         self._final_results[id] = {
-            to: error for to, error in results.items() if error is None or isinstance(error, Undeliverable)
+            to: error for to, error in results.items() if error is None or isinstance(error, PermanentDeliveryError)
         }
         # A temporary error takes precedence, so that the caller tries again.
-        first = min(errors, key=lambda error: isinstance(error, Undeliverable))
+        first = min(errors, key=lambda error: isinstance(error, PermanentDeliveryError))
         raise type(first)(f"{first} (and {len(errors) - 1} more)" if len(errors) > 1 else str(first))
 
 
-def server_of(mail: Mail | None, settings: Settings) -> MailServer:
+def choose_mail_server(mail: Mail | None, settings: Settings) -> MailServer:
     """Return the channel's mail server, or else the mail server in the agent's settings. The login from the settings is
     never sent to another host. Raises DeliveryError if no mail server is configured."""
     if mail is not None and mail.host:
@@ -239,7 +249,9 @@ def server_of(mail: Mail | None, settings: Settings) -> MailServer:
         return MailServer(mail.host, port, mail.encryption, mail.username, mail.password, *where)
     if not settings.mail_host:
         for_all = "set mail-host on every server, which also mails every run of jobs with an owner_email"
-        raise NotSent(f"there is no mail server: {for_all if mail is None else 'set host in the channel (--host)'}")
+        raise DeliveryError(
+            f"there is no mail server: {for_all if mail is None else 'set host in the channel (--host)'}"
+        )
     login = (
         (mail.username, mail.password) if mail and mail.username else (settings.mail_username, settings.mail_password)
     )
@@ -247,25 +259,29 @@ def server_of(mail: Mail | None, settings: Settings) -> MailServer:
     return MailServer(settings.mail_host, port, mail.encryption if mail else Encryption.AUTO, *login)
 
 
-def sender_of(mail: Mail | None, settings: Settings) -> str:
+def choose_sender(mail: Mail | None, settings: Settings) -> str:
     """Return the sender: an address, or a name with an address."""
     return (mail.sender if mail else "") or settings.mail_from or f"dkron@{socket.gethostname()}"
 
 
-def addresses(text: str) -> list[str]:
+def parse_addresses(text: str) -> list[str]:
     """Return the addresses in a job's `owner_email`. Raises DeliveryError if there is none."""
-    addresses = [address for _, address in getaddresses([one_line(text, 10_000)]) if MAIL_ADDRESS.fullmatch(address)]
+    addresses = [
+        address
+        for _, address in getaddresses([to_single_line(text, 10_000)])
+        if MAIL_ADDRESS_PATTERN.fullmatch(address)
+    ]
     if not addresses:
-        raise NotSent(f"{one_line(text, 100)!r} is not a mail address: correct the job's owner_email")
+        raise DeliveryError(f"{to_single_line(text, 100)!r} is not a mail address: correct the job's owner_email")
     return list(dict.fromkeys(addresses))
 
 
-def compose(
-    id: str, notification: Notification, message: Message, sender: str, receivers: Sequence[str], now: TimeNs
+def compose_mail(
+    id: str, notification: Notification, message: AlertMessage, sender: str, receivers: Sequence[str], now: TimeNs
 ) -> EmailMessage:
     """Return the mail. Its `Message-ID` depends only on the notification, so mail programs recognise a repetition."""
-    mail = envelope(id, message.title, sender, receivers, now)
-    if thread := topic(notification):
+    mail = build_empty_mail(id, message.title, sender, receivers, now)
+    if thread := common_topic(notification):
         domain = str(mail["Message-ID"]).rpartition("@")[2]
         mail["In-Reply-To"] = mail["References"] = f"<{_digest(thread)}.dkron@{domain}"
     mail.set_content(as_text(message), cte="quoted-printable")
@@ -273,15 +289,15 @@ def compose(
     return mail
 
 
-def envelope(id: str, subject: str, sender: str, receivers: Sequence[str], at: TimeNs) -> EmailMessage:
+def build_empty_mail(id: str, subject: str, sender: str, receivers: Sequence[str], at: TimeNs) -> EmailMessage:
     """Return a mail with headers but no body. Raises DeliveryError if an address is invalid."""
-    name, address = parseaddr(one_line(sender))
+    name, address = parseaddr(to_single_line(sender))
     mail = EmailMessage()
     try:
         mail["From"] = Address(name, addr_spec=address)
         mail["To"] = [Address(addr_spec=receiver) for receiver in receivers]
     except (HeaderParseError, ValueError, IndexError):
-        raise NotSent(f"the sender {one_line(sender, 100)!r} or a receiver is not a mail address") from None
+        raise DeliveryError(f"the sender {to_single_line(sender, 100)!r} or a receiver is not a mail address") from None
     mail["Subject"] = subject
     mail["Date"] = datetime.fromtimestamp(at / SECOND, UTC)
     local_part = id if _MESSAGE_ID_PATTERN.fullmatch(id) else _digest(id)

@@ -11,8 +11,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.features.alerts.messages.message import MAX_TEXT, Link, Message, Section, harmless
-from dkronpy.util.plain_text import one_line, plain
+from dkronpy.features.alerts.messages.message import (
+    MAX_PARAGRAPH_CHARS,
+    AlertMessage,
+    MessageLink,
+    MessageSection,
+    defuse_markup,
+)
+from dkronpy.util.plain_text import sanitize_text, to_single_line
 
 _MENTION_PATTERN: Final = re.compile(
     r"<(?=!(?:channel|here|all|everyone|group|subteam)\b|@[\w!&])"
@@ -27,79 +33,79 @@ def without_mentions(text: str) -> str:
     return _MENTION_PATTERN.sub("\\g<0>\u200b", text)
 
 
-def main_links(message: Message) -> tuple[Link, ...]:
+def main_links(message: AlertMessage) -> tuple[MessageLink, ...]:
     """Return the links to show as buttons. The last section with links has the ones about the whole message."""
     return next((section.links for section in reversed(message.sections) if section.links), ())
 
 
-def without_links(message: Message, links: Collection[Link]) -> Message:
+def without_links(message: AlertMessage, links: Collection[MessageLink]) -> AlertMessage:
     sections = (replace(one, links=tuple(link for link in one.links if link not in links)) for one in message.sections)
     return replace(message, sections=tuple(sections))
 
 
-class Dialect(ABC):
+class ChatMarkup(ABC):
     """The markup language of a chat service. Callers lay out a section's table (`facts`) themselves."""
 
     bold, bullet = "**", "-"
 
     @abstractmethod
-    def escaped(self, line: str) -> str: ...
+    def escape(self, line: str) -> str: ...
 
     @abstractmethod
-    def code(self, lines: str) -> str: ...
+    def format_code(self, lines: str) -> str: ...
 
     @abstractmethod
-    def link(self, link: Link) -> str: ...
+    def format_link(self, link: MessageLink) -> str: ...
 
-    def line(self, text: str) -> str:
-        return self.escaped(harmless(one_line(text, MAX_TEXT)))
+    def format_line(self, text: str) -> str:
+        return self.escape(defuse_markup(to_single_line(text, MAX_PARAGRAPH_CHARS)))
 
-    def head(self, section: Section) -> str:
+    def format_heading(self, section: MessageSection) -> str:
         """Return the section's title and introduction."""
-        title = self.line(section.title)
-        return "\n".join(filter(None, (title and self.bold + title + self.bold, self.line(section.text))))
+        title = self.format_line(section.title)
+        return "\n".join(filter(None, (title and self.bold + title + self.bold, self.format_line(section.text))))
 
-    def paragraphs(self, section: Section) -> Iterator[str]:
+    def format_paragraphs(self, section: MessageSection) -> Iterator[str]:
         """Yield the section's list, job output, advice and links. Some paragraphs are empty."""
         if section.items:
-            items = (f"{self.bullet} {self.line(one_line(item))}" for item in section.items)
-            yield "\n".join(filter(None, (self.line(section.caption), *items)))
+            items = (f"{self.bullet} {self.format_line(to_single_line(item))}" for item in section.items)
+            yield "\n".join(filter(None, (self.format_line(section.caption), *items)))
         if section.output:
-            yield self.code(_without_fences(harmless(plain(section.output))))
-        yield self.line(section.advice)
-        yield " · ".join(map(self.link, section.links))
+            yield self.format_code(_without_fences(defuse_markup(sanitize_text(section.output))))
+        yield self.format_line(section.advice)
+        yield " · ".join(map(self.format_link, section.links))
 
-    def text(self, section: Section) -> str:
-        return "\n\n".join(filter(None, (self.head(section), *self.paragraphs(section))))
+    def format_section(self, section: MessageSection) -> str:
+        return "\n\n".join(filter(None, (self.format_heading(section), *self.format_paragraphs(section))))
 
 
-def for_slack(text: str) -> str:
+def escape_for_slack(text: str) -> str:
     return escape(text, quote=False)
 
 
-class Mrkdwn(Dialect):
+class SlackMarkup(ChatMarkup):
     """Slack's markup language, mrkdwn."""
 
     bold, bullet = "*", "•"
 
-    def escaped(self, line: str) -> str:
-        return for_slack(_without_fences(line))
+    def escape(self, line: str) -> str:
+        return escape_for_slack(_without_fences(line))
 
-    def code(self, lines: str) -> str:
-        return f"```{for_slack(lines)}```"
+    def format_code(self, lines: str) -> str:
+        return f"```{escape_for_slack(lines)}```"
 
-    def link(self, link: Link) -> str:
-        return f"<{for_slack(link.url)}|{for_slack(link.text)}>"
+    def format_link(self, link: MessageLink) -> str:
+        return f"<{escape_for_slack(link.url)}|{escape_for_slack(link.text)}>"
 
 
-class Markdown(Dialect):
-    def escaped(self, line: str) -> str:
+class Markdown(ChatMarkup):
+    def escape(self, line: str) -> str:
         return re.sub(r"[\\`*_~|\[\]<>]|^[#+-]", r"\\\g<0>", line)
 
-    def code(self, lines: str) -> str:
+    def format_code(self, lines: str) -> str:
         return f"```\n{lines}\n```"
 
-    def link(self, link: Link) -> str:
+    def format_link(self, link: MessageLink) -> str:
         return f"[{link.text}]({link.url.replace('(', '%28').replace(')', '%29')})"
 
 

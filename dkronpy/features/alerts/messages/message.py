@@ -10,41 +10,41 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.util.plain_text import MAX_LINE, one_line, plain
+from dkronpy.util.plain_text import MAX_LINE_CHARS, sanitize_text, to_single_line
 
 # ---- Helpers for text.
 
-MAX_LINES: Final = 20
+MAX_OUTPUT_LINES: Final = 20
 _MARKUP_START_PATTERN: Final = re.compile(r"@(?=[\w&])|<(?=\S|[^\n<>]*\|)|\](?=\()|&(?=#|commat;)")
 """Matches the start of a mention, tag or link in chat markup. In Markdown, `&#64;` is an `@`."""
 
 
-def harmless(text: str) -> str:
+def defuse_markup(text: str) -> str:
     """Insert a zero-width space into anything that a chat service could read as a mention, a tag or a link."""
     return _MARKUP_START_PATTERN.sub("\\g<0>\u200b", text)
 
 
-def sentence(clause: str) -> str:
+def to_sentence(clause: str) -> str:
     """Capitalize a clause and end it with a full stop. An empty clause stays empty."""
     return clause and f"{clause[:1].upper()}{clause[1:].rstrip('.')}."
 
 
-def counted(number: int, noun: str) -> str:
+def pluralize(number: int, noun: str) -> str:
     """Return a count with its noun, such as `1 run` or `2 runs`."""
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def last_lines(output: bytes) -> str:
     """Return the last lines of a program's output that are not blank, each cut to a sensible length."""
-    lines = [line.rstrip() for line in plain(output.decode("utf-8", "replace")).split("\n")]
-    shown = [line if len(line) <= MAX_LINE else line[: MAX_LINE - 1] + "…" for line in lines if line]
-    return "\n".join(shown[-MAX_LINES:])
+    lines = [line.rstrip() for line in sanitize_text(output.decode("utf-8", "replace")).split("\n")]
+    shown = [line if len(line) <= MAX_LINE_CHARS else line[: MAX_LINE_CHARS - 1] + "…" for line in lines if line]
+    return "\n".join(shown[-MAX_OUTPUT_LINES:])
 
 
 # ---- A message, independent of the channel, and its text.
 
-MAX_SUBJECT: Final = 120
-MAX_TEXT: Final = 1000
+MAX_SUBJECT_CHARS: Final = 120
+MAX_PARAGRAPH_CHARS: Final = 1000
 
 
 class Tone(Enum):
@@ -54,12 +54,12 @@ class Tone(Enum):
     GOOD = auto()
 
 
-class Link(msgspec.Struct, frozen=True):
+class MessageLink(msgspec.Struct, frozen=True):
     text: str
     url: str
 
 
-class Section(msgspec.Struct, frozen=True):
+class MessageSection(msgspec.Struct, frozen=True):
     """A part of a message. All fields are optional, and are shown in this order."""
 
     title: str = ""
@@ -72,56 +72,56 @@ class Section(msgspec.Struct, frozen=True):
     output: str = ""
     """Lines that a program wrote."""
     advice: str = ""
-    links: tuple[Link, ...] = ()
+    links: tuple[MessageLink, ...] = ()
 
 
-class Message(msgspec.Struct, frozen=True):
+class AlertMessage(msgspec.Struct, frozen=True):
     """A message to users. Its texts are untrusted, so renderers must remove control characters and escape markup."""
 
     subject: str
     tone: Tone
-    sections: tuple[Section, ...]
+    sections: tuple[MessageSection, ...]
     notes: tuple[str, ...] = ()
     """Remarks about the message itself."""
 
     @property
     def title(self) -> str:
         """The subject as one short line."""
-        return one_line(self.subject, MAX_SUBJECT)
+        return to_single_line(self.subject, MAX_SUBJECT_CHARS)
 
     @property
     def colour(self) -> str:
         return "#2e7d32" if self.tone is Tone.GOOD else "#c62828"
 
 
-OUTPUT: Final = "Last lines of the output:"
+OUTPUT_CAPTION: Final = "Last lines of the output:"
 
 
-def as_text(message: Message) -> str:
+def as_text(message: AlertMessage) -> str:
     """Return the message as plain text, which begins with the subject."""
-    return "\n\n".join(filter(None, (one_line(message.subject), body_text(message)))) + "\n"
+    return "\n\n".join(filter(None, (to_single_line(message.subject), body_text(message)))) + "\n"
 
 
-def body_text(message: Message) -> str:
+def body_text(message: AlertMessage) -> str:
     """Return what follows the subject, as plain text."""
     parts: list[str] = []
     for section in message.sections:
-        title, text = one_line(section.title), "\n\n".join(filter(None, _text_blocks(section)))
+        title, text = to_single_line(section.title), "\n\n".join(filter(None, _text_blocks(section)))
         parts.append(f"{title}\n{'-' * len(title)}\n{text}" if title else text)
-    parts.append("\n".join(map(one_line, message.notes)))
+    parts.append("\n".join(map(to_single_line, message.notes)))
     return "\n\n".join(filter(None, parts))
 
 
-def _text_blocks(section: Section) -> Iterator[str]:
-    yield one_line(section.text, MAX_TEXT)
+def _text_blocks(section: MessageSection) -> Iterator[str]:
+    yield to_single_line(section.text, MAX_PARAGRAPH_CHARS)
     width = max((len(label) for label, _ in section.facts), default=0) + 2
-    yield "\n".join(f"{label + ':':<{width}}{one_line(value)}" for label, value in section.facts)
+    yield "\n".join(f"{label + ':':<{width}}{to_single_line(value)}" for label, value in section.facts)
     if section.items:
         caption = [section.caption] if section.caption else []
-        yield "\n".join([*caption, *(f"- {one_line(item)}" for item in section.items)])
+        yield "\n".join([*caption, *(f"- {to_single_line(item)}" for item in section.items)])
     if section.output:
-        yield "\n".join([OUTPUT, *(f"  | {line}" for line in plain(section.output).split("\n"))])
-    yield one_line(section.advice, MAX_TEXT)
+        yield "\n".join([OUTPUT_CAPTION, *(f"  | {line}" for line in sanitize_text(section.output).split("\n"))])
+    yield to_single_line(section.advice, MAX_PARAGRAPH_CHARS)
     yield "\n".join(f"{link.text}: {link.url}" for link in section.links)
 
 
@@ -130,7 +130,7 @@ def _text_blocks(section: Section) -> Iterator[str]:
 _FONT_STYLE: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif"
 
 
-def as_html(message: Message) -> str:
+def as_html(message: AlertMessage) -> str:
     """Return a page without scripts, pictures or anything that has to be loaded."""
     body = "".join(part for section in message.sections for part in _section_html(section))
     notes = "".join(
@@ -146,7 +146,7 @@ def as_html(message: Message) -> str:
     )
 
 
-def _section_html(section: Section) -> Iterator[str]:
+def _section_html(section: MessageSection) -> Iterator[str]:
     if section.title:
         yield f'<h2 style="margin:24px 0 8px;font-size:16px">{_escape_line(section.title)}</h2>'
     if section.text:
@@ -164,11 +164,11 @@ def _section_html(section: Section) -> Iterator[str]:
         items = "".join(f"<li>{_escape_line(item)}</li>" for item in section.items)
         yield f'<ul style="margin:8px 0;padding-left:20px">{items}</ul>'
     if section.output:
-        yield _paragraph_html(OUTPUT)
+        yield _paragraph_html(OUTPUT_CAPTION)
         yield (
             '<pre style="margin:8px 0;padding:12px;border-radius:4px;background:#222;color:#eee;overflow-x:auto;'
             'white-space:pre-wrap;overflow-wrap:anywhere;font:13px/1.4 ui-monospace,Menlo,Consolas,monospace">'
-            f"{escape(plain(section.output))}</pre>"
+            f"{escape(sanitize_text(section.output))}</pre>"
         )
     if section.advice:
         yield _paragraph_html(section.advice)
@@ -182,8 +182,8 @@ def _section_html(section: Section) -> Iterator[str]:
 
 
 def _paragraph_html(text: str) -> str:
-    return f'<p style="margin:12px 0 8px">{escape(one_line(text, MAX_TEXT))}</p>'
+    return f'<p style="margin:12px 0 8px">{escape(to_single_line(text, MAX_PARAGRAPH_CHARS))}</p>'
 
 
 def _escape_line(text: str) -> str:
-    return escape(one_line(text))
+    return escape(to_single_line(text))

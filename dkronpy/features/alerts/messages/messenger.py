@@ -10,23 +10,23 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.alerts.messages.gathering import Gatherer
-from dkronpy.features.alerts.messages.http import NotSent, Refused, Undeliverable
-from dkronpy.features.alerts.messages.owners import owner_channel
-from dkronpy.features.alerts.messages.transports import Letter, courier_of
-from dkronpy.features.alerts.messages.writing import write
+from dkronpy.features.alerts.messages.gathering import FactGatherer
+from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError, ReceiverStatusError
+from dkronpy.features.alerts.messages.owners import build_owner_channel
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, transport_class
+from dkronpy.features.alerts.messages.writing import write_message
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.state.outbox import Delivery
+from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.catalog.writers.secrets import Unusable
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 
 log = logging.getLogger(__name__)
 
-LONGEST_REST: Final = 3600.0
+MAX_RETRY_AFTER_SECONDS: Final = 3600.0
 
 
 class _RateLimit(NamedTuple):
@@ -40,47 +40,47 @@ class _RateLimit(NamedTuple):
 @dataclass(eq=False, repr=False)
 class Messenger:
     _settings: Callable[[], Settings]
-    _gatherer: Gatherer
+    _gatherer: FactGatherer
     _channels: Mapping[str, Versioned[ChannelRecord]]
     _decrypt_channel: Callable[[str], Channel]
     _now: Callable[[], TimeNs]
 
     def __post_init__(self) -> None:
-        self._transports = {kind: courier_of(kind)() for kind in KINDS}
+        self._transports = {kind: transport_class(kind)() for kind in CHANNEL_KINDS}
         self._rate_limits: dict[str, _RateLimit] = {}
 
-    async def attempt(self, id: str, notification: Notification) -> Delivery:
+    async def try_send(self, id: str, notification: Notification) -> DeliveryResult:
         """Send a notification and return the result. While the receiver's rate limit lasts, fail without a request."""
         channel, limit = self._channels.get(notification.channel), self._rate_limits.get(notification.channel)
         if limit is not None and limit.channel == channel and self._now() < limit.until:
-            return Delivery(id, self._now(), limit.error)
+            return DeliveryResult(id, self._now(), limit.error)
         try:
             await self.send(id, notification)
-        except NotSent as error:
-            if isinstance(error, Refused) and error.retry_after:
-                until = self._now() + int(min(error.retry_after, LONGEST_REST) * SECOND)
+        except DeliveryError as error:
+            if isinstance(error, ReceiverStatusError) and error.retry_after:
+                until = self._now() + int(min(error.retry_after, MAX_RETRY_AFTER_SECONDS) * SECOND)
                 self._rate_limits[notification.channel] = _RateLimit(channel, until, str(error))
-            return Delivery(id, self._now(), str(error), rejected=isinstance(error, Undeliverable))
+            return DeliveryResult(id, self._now(), str(error), rejected=isinstance(error, PermanentDeliveryError))
         except Exception as error:  # neither the leader nor the watchdog may stop because of a message
             log.exception("a message could not be sent", extra={"channel": notification.channel, "notification": id})
-            return Delivery(id, self._now(), f"the server failed to send it: {type(error).__name__}; see its log")
-        return Delivery(id, self._now())
+            return DeliveryResult(id, self._now(), f"the server failed to send it: {type(error).__name__}; see its log")
+        return DeliveryResult(id, self._now())
 
     async def send(self, id: str, notification: Notification) -> None:
         """Write the message and deliver it to the notification's channel. The id is the same in each attempt, so that
         receivers can recognise a repetition. Raises DeliveryError."""
         settings, now = self._settings(), self._now()
         try:
-            if notification.channel == OWNER:
-                channel = owner_channel(notification.address, self._channels, self._decrypt_channel, settings)
+            if notification.channel == OWNER_CHANNEL:
+                channel = build_owner_channel(notification.address, self._channels, self._decrypt_channel, settings)
             else:
                 channel = self._decrypt_channel(notification.channel)
-        except Unusable as error:
-            raise NotSent(str(error)) from None
+        except UnusableRecordError as error:
+            raise DeliveryError(str(error)) from None
         facts = await self._gatherer.gather(notification, now, settings.public_url, separate=channel.keeps_incidents)
         transport = self._transports[channel.kind]
         try:
-            async with asyncio.timeout(transport.longest):
-                await transport.deliver(channel, Letter(id, facts, write(facts)), settings)
+            async with asyncio.timeout(transport.timeout_seconds):
+                await transport.deliver(channel, OutgoingMessage(id, facts, write_message(facts)), settings)
         except TimeoutError:
-            raise NotSent(f"the receiver took longer than {transport.longest:.0f} s") from None
+            raise DeliveryError(f"the receiver took longer than {transport.timeout_seconds:.0f} s") from None

@@ -8,13 +8,13 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.alerts.messages.mail import addresses
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.mail import parse_addresses
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Mail
 from dkronpy.storage.catalog.mirror import Versioned
 
 
-def lender(channels: Mapping[str, Versioned[ChannelRecord]], settings: Settings) -> str:
+def find_mail_server_channel(channels: Mapping[str, Versioned[ChannelRecord]], settings: Settings) -> str:
     """Return the name of the channel whose mail server sends the mail to owners. Default channels are preferred, then
     the first by name. Return "" if the settings name a mail server, or if no channel has one."""
     candidates = [
@@ -25,7 +25,7 @@ def lender(channels: Mapping[str, Versioned[ChannelRecord]], settings: Settings)
     return min(candidates)[1] if candidates and not settings.mail_host else ""
 
 
-def owner_channel(
+def build_owner_channel(
     owner_email: str,
     channels: Mapping[str, Versioned[ChannelRecord]],
     decrypt_channel: Callable[[str], Channel],
@@ -33,9 +33,9 @@ def owner_channel(
 ) -> Channel:
     """Return a temporary channel that mails the owner of a job. Raises DeliveryError, and any error of
     `decrypt_channel`, which returns a stored channel with its secrets."""
-    name = lender(channels, settings)
+    name = find_mail_server_channel(channels, settings)
     if not (name or settings.mail_host):
         fix = "owners use that of a mail channel, so create one: dkron channel set NAME --mail ADDRESS --host HOST"
-        raise NotSent(f"there is no mail server: {fix}")
+        raise DeliveryError(f"there is no mail server: {fix}")
     mail = decrypt_channel(name).mail if name else None
-    return Channel(mail=replace(mail or Mail(()), to=tuple(addresses(owner_email))))
+    return Channel(mail=replace(mail or Mail(()), to=tuple(parse_addresses(owner_email))))

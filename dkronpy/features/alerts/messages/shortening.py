@@ -8,40 +8,42 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.features.alerts.messages.message import MAX_TEXT, Message, Section
-from dkronpy.util.plain_text import one_line
+from dkronpy.features.alerts.messages.message import MAX_PARAGRAPH_CHARS, AlertMessage, MessageSection
+from dkronpy.util.plain_text import to_single_line
 
 _Body = TypeVar("_Body")
 
-SHORTENED: Final = "This message was shortened."
+SHORTENED_NOTE: Final = "This message was shortened."
 _ELLIPSIS: Final = "…"
 
 
-def fitted(message: Message, render: Callable[[Message], _Body], fits: Callable[[_Body], bool]) -> _Body:
+def shorten_to_fit(
+    message: AlertMessage, render: Callable[[AlertMessage], _Body], fits: Callable[[_Body], bool]
+) -> _Body:
     """Render the longest version of a message that fits. If no version fits, render only the subject line."""
     bodies = map(render, _shorter_versions(message))
     return next(filter(fits, bodies), None) or render(replace(message, sections=(), notes=()))
 
 
-def length(text: str) -> int:
+def utf16_length(text: str) -> int:
     """Return the length of a text as the strictest service counts characters: an emoji is two."""
     return len(text.encode("utf-16-le")) // 2
 
 
-def clipped(line: str, limit: int) -> str:
+def truncate(line: str, limit: int) -> str:
     """Cut a line to at most `limit` UTF-16 code units."""
-    if length(line) <= limit:
+    if utf16_length(line) <= limit:
         return line
     return line.encode("utf-16-le")[: 2 * (limit - 1)].decode("utf-16-le", "ignore") + _ELLIPSIS
 
 
-def _shorter_versions(message: Message) -> Iterator[Message]:
+def _shorter_versions(message: AlertMessage) -> Iterator[AlertMessage]:
     """Yield the message, and then shorter and shorter versions of it."""
     yield message
-    notes, sections = (*message.notes, SHORTENED), message.sections
+    notes, sections = (*message.notes, SHORTENED_NOTE), message.sections
     for lines in (40, 30, 20, 16, 13, 10, 8, 6, 5):
-        yield replace(message, sections=_shorten_all(sections, lines, MAX_TEXT), notes=notes)
-    sections = _shorten_all(sections, 5, MAX_TEXT)
+        yield replace(message, sections=_shorten_all(sections, lines, MAX_PARAGRAPH_CHARS), notes=notes)
+    sections = _shorten_all(sections, 5, MAX_PARAGRAPH_CHARS)
     while (index := _find_removable_section(sections)) is not None:
         sections = sections[:index] + sections[index + 1 :]
         yield replace(message, sections=sections, notes=notes)
@@ -50,13 +52,13 @@ def _shorter_versions(message: Message) -> Iterator[Message]:
     sections = _shorten_all(sections, 3, 100)
     for omit in _OMISSION_STEPS:
         sections = tuple(map(omit, sections))
-        yield replace(message, sections=tuple(section for section in sections if section != Section()), notes=())
+        yield replace(message, sections=tuple(section for section in sections if section != MessageSection()), notes=())
 
 
-_OMISSION_STEPS: Final[tuple[Callable[[Section], Section], ...]] = (
+_OMISSION_STEPS: Final[tuple[Callable[[MessageSection], MessageSection], ...]] = (
     lambda section: replace(section, facts=()),
     lambda section: replace(section, advice=""),
-    lambda section: Section(output=section.output, links=section.links),
+    lambda section: MessageSection(output=section.output, links=section.links),
     lambda section: replace(section, output=section.output.rpartition("\n")[2]),
     lambda section: replace(section, links=section.links[:1]),
     lambda section: replace(section, output=""),
@@ -64,17 +66,17 @@ _OMISSION_STEPS: Final[tuple[Callable[[Section], Section], ...]] = (
 """The steps that remove parts of a section, the least important part first."""
 
 
-def _find_removable_section(sections: tuple[Section, ...]) -> int | None:
+def _find_removable_section(sections: tuple[MessageSection, ...]) -> int | None:
     """Return the index of the last removable section. The first, the last, and the first with output must stay."""
     output = next((index for index, section in enumerate(sections) if section.output), 0)
     return max(set(range(1, len(sections) - 1)) - {output}, default=None)
 
 
-def _shorten_all(sections: tuple[Section, ...], lines: int, width: int) -> tuple[Section, ...]:
+def _shorten_all(sections: tuple[MessageSection, ...], lines: int, width: int) -> tuple[MessageSection, ...]:
     return tuple(_shorten_section(section, lines, width) for section in sections)
 
 
-def _shorten_section(section: Section, lines: int, width: int) -> Section:
+def _shorten_section(section: MessageSection, lines: int, width: int) -> MessageSection:
     """Limit the section's list and output to `lines` lines, and each of its texts to `width` characters."""
     items, output = section.items, section.output.split("\n")
     if len(items) > lines:
@@ -92,7 +94,7 @@ def _shorten_section(section: Section, lines: int, width: int) -> Section:
 
 
 def _shorten_text(text: str, width: int) -> str:
-    return _without_middle(one_line(text, MAX_TEXT), width)
+    return _without_middle(to_single_line(text, MAX_PARAGRAPH_CHARS), width)
 
 
 def _without_middle(line: str, width: int) -> str:

@@ -9,58 +9,71 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.outage import OWNER, Flapping, Occasion, Problem, Trend
+from dkronpy.core.model.outage import OWNER_CHANNEL, DurationTrend, Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.planner.missing_nodes import listed
-from dkronpy.core.schedule.wording import clock, span
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.planner.missing_nodes import join_names_with_verb
+from dkronpy.core.schedule.wording import format_span, job_time_formatter
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.alerts.messages.details import details, job_url, notes
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence, topic
-from dkronpy.features.alerts.messages.faults import fault_details, fault_title, is_well
-from dkronpy.features.alerts.messages.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, counted
-from dkronpy.features.alerts.messages.one_job import Standing, describe, headline
-from dkronpy.features.alerts.messages.several import sections, summary
-from dkronpy.features.alerts.state.patterns import BRIEF, CLOSE, IN_A_ROW
-from dkronpy.features.alerts.state.timing import SPACING
+from dkronpy.features.alerts.messages.details import job_sections, job_url, summarize_notes
+from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts, common_topic
+from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
+from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, write_headline
+from dkronpy.features.alerts.messages.message import (
+    MAX_SUBJECT_CHARS,
+    AlertMessage,
+    MessageLink,
+    MessageSection,
+    Tone,
+    as_text,
+    pluralize,
+)
+from dkronpy.features.alerts.messages.summaries import summary_sections, summary_title
+from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, LONG_OUTAGE_NS
+from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
 
 # ---- The message for users.
 
-DELAYED: Final = 300 * SECOND
+DELAY_NOTE_THRESHOLD_NS: Final = 300 * SECOND
 """A message mentions its delay if it is sent this long after its notification was created."""
 _MAX_FALLBACK_NOTES: Final = 3
 
 
-def write(facts: Facts) -> Message:
-    only = facts.alone
+def write_message(facts: MessageFacts) -> AlertMessage:
+    only = facts.only_subject
     if only is None:
-        parts = [*sections(facts)]
-    elif only.subject.outage.of_job:
-        parts = [*details(facts, only)]
+        parts = [*summary_sections(facts)]
+    elif only.subject.outage.concerns_job:
+        parts = [*job_sections(facts, only)]
     else:
-        parts = [fault_details(facts, only)]
-    if facts.public_url and (only is None or not only.subject.outage.of_job):
-        parts.append(Section(links=(Link("Dashboard", job_url(facts, None)),)))
-    good = all(headline(facts, job).standing.good if job.subject.outage.of_job else is_well(job) for job in facts.jobs)
-    return Message(title(facts), Tone.GOOD if good else Tone.BAD, tuple(parts), tuple(_write_notes(facts)))
+        parts = [fault_section(facts, only)]
+    if facts.public_url and (only is None or not only.subject.outage.concerns_job):
+        parts.append(MessageSection(links=(MessageLink("Dashboard", job_url(facts, None)),)))
+    good = all(
+        write_headline(facts, job).condition.is_good if job.subject.outage.concerns_job else is_resolved(job)
+        for job in facts.subjects
+    )
+    return AlertMessage(write_title(facts), Tone.GOOD if good else Tone.BAD, tuple(parts), tuple(_write_notes(facts)))
 
 
-def title(facts: Facts) -> str:
-    only, marks = facts.alone, _title_prefix(facts)
+def write_title(facts: MessageFacts) -> str:
+    only, marks = facts.only_subject, _title_prefix(facts)
     if only is None:
-        full = marks + summary(facts, brief=False)
-        return full if len(full) <= MAX_SUBJECT else marks + summary(facts, brief=True)
-    of_job = only.subject.outage.of_job
-    return marks + (headline(facts, only).of(only.subject.name) if of_job else fault_title(only))
+        full = marks + summary_title(facts, brief=False)
+        return full if len(full) <= MAX_SUBJECT_CHARS else marks + summary_title(facts, brief=True)
+    of_job = only.subject.outage.concerns_job
+    return marks + (write_headline(facts, only).format_for(only.subject.name) if of_job else fault_title(only))
 
 
-def _title_prefix(facts: Facts) -> str:
+def _title_prefix(facts: MessageFacts) -> str:
     """Return the prefix of the title, such as `Urgent: `."""
     unacknowledged = [
-        facts.occasion(job) is Occasion.ESCALATED and job.taken_by is None for job in facts.jobs if job.broken
+        facts.occasion(job) is NotificationReason.ESCALATED and job.acknowledged_by is None
+        for job in facts.subjects
+        if job.is_broken
     ]
     marks = {
-        "urgent": any(job.urgent for job in facts.jobs),
+        "urgent": any(job.is_urgent for job in facts.subjects),
         "not taken": len(unacknowledged) > 0 and all(unacknowledged),
         "digest": facts.notification.digest,
     }
@@ -68,60 +81,64 @@ def _title_prefix(facts: Facts) -> str:
     return prefix and f"{prefix.capitalize()}: "
 
 
-def _write_notes(facts: Facts) -> Iterator[str]:
+def _write_notes(facts: MessageFacts) -> Iterator[str]:
     """Yield the footnotes, which are about the message itself."""
     notification = facts.notification
     yield from _fallback_notes(facts)
     yield from _suppression_notes(facts)
     if notification.digest:
         yield "This digest covers the time when the channel was quiet."
-    elif facts.now - notification.made > DELAYED:
-        made = clock(facts.jobs[0].job, facts.now)(notification.made)
-        if notification.attempts or facts.now - notification.not_before > DELAYED:
+    elif facts.now - notification.made > DELAY_NOTE_THRESHOLD_NS:
+        made = job_time_formatter(facts.subjects[0].job, facts.now)(notification.made)
+        if notification.attempts or facts.now - notification.not_before > DELAY_NOTE_THRESHOLD_NS:
             yield f"This message has waited since {made}, because it could not be sent."
         else:
             yield f"This message has waited since {made}, to collect further news."
     if notification.last:
-        owners = {job.subject.owner for job in facts.jobs if job.subject.outage.of_job and not job.subject.urgent}
+        owners = {
+            job.subject.owner for job in facts.subjects if job.subject.outage.concerns_job and not job.subject.urgent
+        }
         whose = "one of these owners" if len(owners) > 1 else "".join(owners) or (notification.team and "this team")
         yield (
             f"This channel has reached its limit of messages an hour{whose and f' for the jobs of {whose}'}. "
             "Later ones wait for some time, unless they are urgent or about the cluster."
         )
-    if not facts.complete:
+    if not facts.is_complete:
         yield "Some details are missing, because the store or the history could not be read."
 
 
-def _fallback_notes(facts: Facts) -> Iterator[str]:
+def _fallback_notes(facts: MessageFacts) -> Iterator[str]:
     """Yield notes that name the channels for which this channel is the fallback, and why they were not notified."""
     names: dict[tuple[str, str], list[str]] = {}
-    for subject in (job.subject for job in facts.jobs if job.subject.instead_of):
+    for subject in (job.subject for job in facts.subjects if job.subject.instead_of):
         names.setdefault((subject.instead_of, subject.undelivered), []).append(subject.name)
     for (channel, why), about in [*names.items()][:_MAX_FALLBACK_NOTES]:
-        receiver = "the owner" if channel == OWNER else channel
-        yield f"{listed(about, 'is', 'are')} reported here because {receiver} could not be told: {why.rstrip('.')}."
+        receiver = "the owner" if channel == OWNER_CHANNEL else channel
+        yield f"{join_names_with_verb(about, 'is', 'are')} reported here because {receiver} could not be told: {why.rstrip('.')}."
     if len(names) > _MAX_FALLBACK_NOTES:
-        yield f"{counted(len(names) - _MAX_FALLBACK_NOTES, 'more receiver')} could not be told either."
+        yield f"{pluralize(len(names) - _MAX_FALLBACK_NOTES, 'more receiver')} could not be told either."
 
 
-def _suppression_notes(facts: Facts) -> Iterator[str]:
+def _suppression_notes(facts: MessageFacts) -> Iterator[str]:
     """Yield notes about messages that will be delayed or left out, so that nobody mistakes their absence for health."""
-    flapping = [job.subject.name for job in facts.jobs if headline(facts, job).standing is Standing.FLAPPING]
-    broken = [job for job in facts.jobs if job.broken and job.subject.flapping is None]
+    flapping = [
+        job.subject.name for job in facts.subjects if write_headline(facts, job).condition is JobCondition.FLAPPING
+    ]
+    broken = [job for job in facts.subjects if job.is_broken and job.subject.flapping is None]
     if flapping:
         yield (
-            f"While {listed(flapping, 'is', 'are')} unreliable, single failures give no message. The next one comes "
-            f"when a job fails {IN_A_ROW} times in a row or for {span(BRIEF)}, when it has not failed for "
-            f"{span(CLOSE)}, or as a reminder."
+            f"While {join_names_with_verb(flapping, 'is', 'are')} unreliable, single failures give no message. The next one comes "
+            f"when a job fails {LONG_OUTAGE_FAILURES} times in a row or for {format_span(LONG_OUTAGE_NS)}, when it has not failed for "
+            f"{format_span(FLAPPING_WINDOW_NS)}, or as a reminder."
         )
     if relapsed := [job.subject.name for job in broken if job.subject.outage.relapse]:
         yield (
-            f"{listed(relapsed, 'has', 'have')} broken again soon after a recovery, so the next recovery is only told "
-            f"once it has lasted {span(SPACING)}."
+            f"{join_names_with_verb(relapsed, 'has', 'have')} broken again soon after a recovery, so the next recovery is only told "
+            f"once it has lasted {format_span(MESSAGE_SPACING_NS)}."
         )
-    if any(job.subject.outage.cause or job.presence in (Presence.AWAY, Presence.DRAINED) for job in broken):
+    if any(job.subject.outage.cause or job.presence in (NodePresence.AWAY, NodePresence.DRAINED) for job in broken):
         yield (
-            f"Further jobs that fail for the same reason are collected for up to {span(SPACING)}, "
+            f"Further jobs that fail for the same reason are collected for up to {format_span(MESSAGE_SPACING_NS)}, "
             "unless they are urgent."
         )
 
@@ -129,78 +146,82 @@ def _suppression_notes(facts: Facts) -> Iterator[str]:
 # ---- A notification as JSON, for programs. Receivers rely on the names: fields may be added, but not removed.
 
 
-def payload(id: str, facts: Facts, message: Message) -> dict[str, Any]:
+def build_payload(id: str, facts: MessageFacts, message: AlertMessage) -> dict[str, Any]:
     """Return the notification as JSON data. Times are RFC 3339 in UTC, or None."""
-    notification, only = facts.notification, facts.alone
+    notification, only = facts.notification, facts.only_subject
     return {
         "id": id,
         "event": _event_name(facts),
-        "topic": topic(notification) or id,
+        "topic": common_topic(notification) or id,
         "channel": notification.channel,
         "title": message.title,
         "text": as_text(message),
         "url": job_url(facts, only),
         "job": "" if only is None else only.subject.name,
-        "jobs": [_job_json(facts, job) for job in facts.jobs],
+        "jobs": [_job_json(facts, job) for job in facts.subjects],
         "more": notification.more,
-        "made_at": rfc3339(notification.made),
-        "urgent": any(job.urgent for job in facts.jobs),
+        "made_at": format_rfc3339(notification.made),
+        "urgent": any(job.is_urgent for job in facts.subjects),
         "digest": notification.digest,
-        "take_url": "" if only is None else only.take_url,
+        "take_url": "" if only is None else only.acknowledge_url,
     }
 
 
-def _event_name(facts: Facts) -> str:
-    if facts.jobs[0].subject.outage.problem is Problem.TEST:
+def _event_name(facts: MessageFacts) -> str:
+    if facts.subjects[0].subject.outage.problem is OutageKind.TEST:
         return "test"
-    if all(job.subject.ended for job in facts.jobs):
+    if all(job.subject.ended for job in facts.subjects):
         return "recovery"
     return "reminder" if facts.notification.reminder else "failure"
 
 
-def _job_json(facts: Facts, job: JobFacts) -> dict[str, Any]:
+def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
     subject, outage, definition = job.subject, job.subject.outage, job.job
     return {
         "name": subject.name,
         "displayname": "" if definition is None else definition.displayname,
         "owner": "" if definition is None else definition.owner,
         "owner_email": "" if definition is None else definition.owner_email,
-        "notes": "" if definition is None else notes(definition),
+        "notes": "" if definition is None else summarize_notes(definition),
         "occasion": facts.occasion(job),
         "by": subject.by,
         "urgent": subject.urgent,
         "problem": outage.problem,
-        "reason": describe(replace(job, error_line=""), facts.now).reason,
+        "reason": describe_problem(replace(job, error_line=""), facts.now).reason,
         "error_line": job.error_line,
         "cause": outage.cause,
         "away_node": outage.node,
-        "since": rfc3339(outage.since),
+        "since": format_rfc3339(outage.since),
         "ended_at": _format_time(outage.ended),
         "count": outage.count,
         "flapping": None if subject.flapping is None else _flapping_json(subject.flapping),
         "trend": None if subject.trend is None else _trend_json(subject.trend),
-        "blocked": [*job.blocked],
+        "blocked": [*job.blocked_jobs],
         "blocked_by": outage.blocked_by,
         "instead_of": subject.instead_of,
         "undelivered": subject.undelivered,
         "executions": [_execution_json(execution) for execution in job.run],
         "output": job.output,
         "url": job_url(facts, job),
-        "take_url": job.take_url,
+        "take_url": job.acknowledge_url,
     }
 
 
 def _flapping_json(flapping: Flapping) -> dict[str, Any]:
     return {
-        "since": rfc3339(flapping.since),
+        "since": format_rfc3339(flapping.since),
         "ended_at": _format_time(flapping.ended),
         "failures": flapping.failures,
         "runs": flapping.runs,
     }
 
 
-def _trend_json(trend: Trend) -> dict[str, Any]:
-    return {"since": rfc3339(trend.since), "first_seconds": trend.first / SECOND, "last_seconds": trend.last / SECOND}
+def _trend_json(trend: DurationTrend) -> dict[str, Any]:
+    return {
+        "since": format_rfc3339(trend.since),
+        "first_seconds": trend.first / SECOND,
+        "last_seconds": trend.last / SECOND,
+    }
 
 
 def _execution_json(execution: Execution) -> dict[str, Any]:
@@ -220,4 +241,4 @@ def _execution_json(execution: Execution) -> dict[str, Any]:
 
 
 def _format_time(time: TimeNs | None) -> str | None:
-    return rfc3339(time) if time else None
+    return format_rfc3339(time) if time else None

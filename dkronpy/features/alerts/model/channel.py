@@ -16,24 +16,24 @@ from dkronpy.core.model.calendar import Blackouts
 from dkronpy.core.model.outage import Escalation
 from dkronpy.core.options.options import OptionReader
 from dkronpy.core.options.processors import NOTIFIERS, Problems
-from dkronpy.core.values.document import Document, written_fields
-from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
+from dkronpy.core.values.document import Document, writable_fields
+from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, GroupName, List, MapKey, Text, TextMap, Value, ValueMap
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_services import (
-    MAX_URL,
+    MAX_URL_CHARS,
     EventsIntegration,
     Integration,
     JiraIntegration,
     Ntfy,
     ServiceUrl,
-    checked_url,
+    validate_http_url,
 )
 
 MAX_RULES: Final = 50
 MAX_RECEIVERS: Final = 50
 _CONTROL_CHAR_PATTERN: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
-MAIL_ADDRESS: Final = re.compile(r"[^\s@,;:<>()\"\[\]\\]+@[^\s@,;:<>()\"\\]+")
+MAIL_ADDRESS_PATTERN: Final = re.compile(r"[^\s@,;:<>()\"\[\]\\]+@[^\s@,;:<>()\"\\]+")
 _NAMED_ADDRESS_PATTERN: Final = re.compile(r"[^<>]*<([^<>]*)>")
 _HOST_PATTERN: Final = re.compile(r"[A-Za-z0-9_.-]+")
 _HTTP_TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
@@ -49,7 +49,7 @@ def _check_line(text: str) -> str:
 
 
 def _check_address(text: str) -> str:
-    if not MAIL_ADDRESS.fullmatch(_check_line(text)):
+    if not MAIL_ADDRESS_PATTERN.fullmatch(_check_line(text)):
         raise ValueError(f"{text[:80]!r} is not a mail address: write one such as ops@example.com")
     return text
 
@@ -62,7 +62,7 @@ def _check_not_empty(receivers: tuple[str, ...]) -> tuple[str, ...]:
 
 def _check_sender(text: str) -> str:
     named = _NAMED_ADDRESS_PATTERN.fullmatch(_check_line(text))
-    if text and not MAIL_ADDRESS.fullmatch(named[1] if named else text):
+    if text and not MAIL_ADDRESS_PATTERN.fullmatch(named[1] if named else text):
         raise ValueError(f"{text[:80]!r} is not a sender: write dkron@example.com or Dkron <dkron@example.com>")
     return text
 
@@ -128,7 +128,7 @@ class Mail(Document, frozen=True, gc=False, omit_defaults=True):
     """Empty: that of the servers' settings."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Accept one address, or a list of addresses, as the short form."""
         if isinstance(data, dict) and isinstance(data.get("to"), str):
             return {**cast("dict[str, Any]", data), "to": [data["to"]]}
@@ -138,15 +138,15 @@ class Mail(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 Headers = Annotated[
-    dict[Annotated[Key, AfterValidator(_check_header_name)], Annotated[Text, AfterValidator(_check_line)]],
-    Field(max_length=MAX_ENTRIES),
+    dict[Annotated[MapKey, AfterValidator(_check_header_name)], Annotated[Text, AfterValidator(_check_line)]],
+    Field(max_length=MAX_MAP_ENTRIES),
 ]
 
 
 class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
     """The settings of a channel that sends each message as an HTTP request."""
 
-    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(checked_url)]
+    url: Annotated[str, Field(min_length=1, max_length=MAX_URL_CHARS), AfterValidator(validate_http_url)]
     """Secret, because many services put a token into it."""
     method: Annotated[Text, AfterValidator(_check_method)] = "POST"
     headers: Headers = {}
@@ -155,18 +155,18 @@ class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
     """A template. Empty: a JSON object with everything that the notification says."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Accept a URL as the short form."""
         return {"url": data} if isinstance(data, str) else data
 
 
-class Rule(Document, frozen=True, gc=False, omit_defaults=True):
+class RoutingRule(Document, frozen=True, gc=False, omit_defaults=True):
     """Selects the jobs for which every given condition holds."""
 
     jobs: Annotated[List[Text], Field(max_length=100)] = ()
     """Names. `*` stands for any text."""
-    tags: Texts = {}
-    metadata: Texts = {}
+    tags: TextMap = {}
+    metadata: TextMap = {}
     groups: Annotated[List[GroupName], Field(max_length=100)] = ()
     """Concurrency groups, of which the job must name at least one."""
     owner: Text = ""
@@ -191,17 +191,17 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     description: Text = ""
     mail: Mail | None = None
     webhook: Webhook | None = None
-    apprise: Annotated[str, Field(max_length=MAX_URL), AfterValidator(_check_apprise_url)] = ""
+    apprise: Annotated[str, Field(max_length=MAX_URL_CHARS), AfterValidator(_check_apprise_url)] = ""
     """The URL of a service, as Apprise writes it. Secret."""
     notifier: Text = ""
     """The name of a notifier from a package that all servers have."""
-    notifier_config: Values = {}
+    notifier_config: ValueMap = {}
     """Its options. Some of them are secret."""
     default: bool = False
     """Whether it is told about every job that neither names channels nor matches a rule, and about the cluster."""
     cluster: bool = False
     """Whether it is told about the cluster, even if it isn't a default channel."""
-    rules: Annotated[List[Rule], Field(max_length=MAX_RULES)] = ()
+    rules: Annotated[List[RoutingRule], Field(max_length=MAX_RULES)] = ()
     """It is told about the jobs that any of these rules selects."""
     quiet: Blackouts = ()
     """Times when messages wait, unless they are urgent. They then arrive as one digest."""
@@ -227,9 +227,9 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     jsm: JiraIntegration | None = None
 
     def check(self) -> None:
-        given = [name for name in KINDS if getattr(self, name)]
+        given = [name for name in CHANNEL_KINDS if getattr(self, name)]
         if len(given) != 1:
-            *others, last = KINDS
+            *others, last = CHANNEL_KINDS
             instead = f", not {' and '.join(given)}" if given else ""
             raise ValueError(f"must have exactly one of {', '.join(others)} and {last}{instead}")
         if self.notifier_config and not self.notifier:
@@ -238,27 +238,27 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def kind(self) -> str:
         """The channel's key in `CHANNEL_KINDS`, such as `mail`."""
-        return next((kind for kind in KINDS if getattr(self, kind)), "apprise")
+        return next((kind for kind in CHANNEL_KINDS if getattr(self, kind)), "apprise")
 
     @property
     def keeps_incidents(self) -> bool:
         """Whether the channel is a paging service, which keeps an incident open for each job until it is resolved."""
-        return KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(_PAGING_SCHEMES)
+        return CHANNEL_KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(_PAGING_SCHEMES)
 
     @property
     def target(self) -> str:
         """Return where messages go, without secrets."""
-        kind = KINDS[self.kind]
+        kind = CHANNEL_KINDS[self.kind]
         return kind.target(attrgetter(kind.inputs[0].path)(self))
 
 
-def record_in(name: str) -> type[Document] | None:
+def field_record_type(name: str) -> type[Document] | None:
     """Return the record type of a field of `Channel`, such as `Mail` for `mail`, or None for a plain field."""
-    types = (part for field in written_fields(Channel) if field.name == name for part in get_args(field.type))
+    types = (part for field in writable_fields(Channel) if field.name == name for part in get_args(field.type))
     return next((part for part in types if isinstance(part, type) and issubclass(part, Document)), None)
 
 
-def notifier_fault(name: str) -> str:
+def find_notifier_problem(name: str) -> str:
     """Return why this server can't use a notifier plug-in and how to fix that, or "" if it can."""
     if name in NOTIFIERS.known:
         return ""
@@ -268,11 +268,11 @@ def notifier_fault(name: str) -> str:
 
 def notifier_problems(name: str, config: Mapping[str, str]) -> Problems:
     """Return the problems in a notifier and its options, as (field, message that names the fix)."""
-    if fault := notifier_fault(name):
+    if fault := find_notifier_problem(name):
         return [("notifier", fault)]
     reader = OptionReader("notifier_config", config)
     NOTIFIERS.read(name, config, reader)
-    reader.reject_others()
+    reader.reject_unread()
     return reader.problems
 
 

@@ -109,11 +109,11 @@ def _paging_kind(
     return ChannelKind(title, inputs, target, server, keeps_incidents=True, notice=notice)
 
 
-JSM_SERVER: Final = "https://api.atlassian.com/jsm/ops/integration"
+JSM_SERVER_URL: Final = "https://api.atlassian.com/jsm/ops/integration"
 _FROM_SETTINGS_HELP: Final = "that of the servers' settings"
 _TLS_LABELS: Final = {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}
 
-KINDS: Final[Mapping[str, ChannelKind]] = {
+CHANNEL_KINDS: Final[Mapping[str, ChannelKind]] = {
     "mail": ChannelKind(
         "Mail",
         (
@@ -145,7 +145,7 @@ KINDS: Final[Mapping[str, ChannelKind]] = {
     "pagerduty": _paging_kind("pagerduty", "PagerDuty", "Integration key", "an Events API v2 integration of PagerDuty"),
     "jsm": _paging_kind(
         "jsm", "Jira Service Management", "API key", "an API integration of Jira Service Management",
-        servers="a URL", default_server=JSM_SERVER,
+        servers="a URL", default_server=JSM_SERVER_URL,
     ),
     "opsgenie": _paging_kind(
         "opsgenie", "Opsgenie", "API key", "an API integration of Opsgenie",

@@ -10,26 +10,26 @@ from typing import Any, Final, TypeVar, cast
 import msgspec
 
 from dkronpy.core.options.processors import NOTIFIERS
-from dkronpy.features.alerts.model.channel import Channel, record_in
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel import Channel, field_record_type
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 
 _Record = TypeVar("_Record", bound=msgspec.Struct)
 
-SECRETS: Final = tuple(input.path for kind in KINDS.values() for input in kind.inputs if input.secret)
+SECRET_FIELDS: Final = tuple(input.path for kind in CHANNEL_KINDS.values() for input in kind.inputs if input.secret)
 """The paths of the secret fields, such as `mail.password`. Notifier plug-ins can add secret options."""
-_TARGET_FIELDS: Final = frozenset(kind.inputs[0].path for kind in KINDS.values())
+_TARGET_FIELDS: Final = frozenset(kind.inputs[0].path for kind in CHANNEL_KINDS.values())
 """The fields that say where messages go."""
-_URL_FIELDS: Final = frozenset(kind.inputs[0].path for kind in KINDS.values() if kind.inputs[0].type == "url")
+_URL_FIELDS: Final = frozenset(kind.inputs[0].path for kind in CHANNEL_KINDS.values() if kind.inputs[0].type == "url")
 """The target fields that are URLs, and so name the server themselves."""
 _OPTION_PREFIX: Final = "notifier_config."
-Secrets = dict[str, Any]
+ChannelSecrets = dict[str, Any]
 """The secrets of a channel, by field."""
 
 
-def split_secrets(channel: Channel) -> tuple[Channel, Secrets]:
+def split_secrets(channel: Channel) -> tuple[Channel, ChannelSecrets]:
     """Return a channel without its secrets, and the secrets. A secret URL is replaced by its public part."""
-    public, secrets = channel, Secrets()
-    for input in KINDS[channel.kind].inputs:
+    public, secrets = channel, ChannelSecrets()
+    for input in CHANNEL_KINDS[channel.kind].inputs:
         if input.secret and (secret := attrgetter(input.path)(channel)):
             secrets[input.path] = secret
             public = _replace_at(public, input.path, channel.target if input.path in _TARGET_FIELDS else type(secret)())
@@ -53,27 +53,27 @@ def _is_secret(notifier: str, option: str) -> bool:
     return known is None or any(one.name == option and one.type.is_secret for one in known.options)
 
 
-def join_secrets(public: Channel, secrets: Secrets) -> Channel:
+def join_secrets(public: Channel, secrets: ChannelSecrets) -> Channel:
     """Undo `split_secrets`."""
     options = {
         field.removeprefix(_OPTION_PREFIX): text for field, text in secrets.items() if field.startswith(_OPTION_PREFIX)
     }
     channel = msgspec.structs.replace(public, notifier_config={**public.notifier_config, **options})
-    for field in secrets.keys() & SECRETS:
+    for field in secrets.keys() & SECRET_FIELDS:
         channel = _replace_at(channel, field, secrets[field])
     return channel
 
 
 def without_secrets(document: Mapping[str, Any]) -> dict[str, Any]:
-    public = {field: value for field, value in document.items() if field not in SECRETS}
-    for kind in KINDS:
+    public = {field: value for field, value in document.items() if field not in SECRET_FIELDS}
+    for kind in CHANNEL_KINDS:
         if isinstance(inner := public.get(kind), dict):
             fields = cast("dict[str, Any]", inner).items()
-            public[kind] = {field: value for field, value in fields if f"{kind}.{field}" not in SECRETS}
+            public[kind] = {field: value for field, value in fields if f"{kind}.{field}" not in SECRET_FIELDS}
     return public
 
 
-def omitted(data: Mapping[str, Any], stored: Iterable[str], notifier: str = "") -> tuple[str, ...]:
+def find_omitted_secrets(data: Mapping[str, Any], stored: Iterable[str], notifier: str = "") -> tuple[str, ...]:
     """Return the `stored` secret fields that the request `data` omits, and that therefore keep their values. If the
     request changes the channel's kind or its `notifier`, no secret is kept."""
     return tuple(field for field in stored if _is_omitted(data, notifier, *field.split(".", 1)))
@@ -81,7 +81,7 @@ def omitted(data: Mapping[str, Any], stored: Iterable[str], notifier: str = "") 
 
 def _is_omitted(data: Mapping[str, Any], notifier: str, kind: str, field: str = "") -> bool:
     if not field:
-        return all(data.get(other) in (None, "") for other in KINDS)
+        return all(data.get(other) in (None, "") for other in CHANNEL_KINDS)
     if kind == "notifier_config" and data.get("notifier") != notifier:
         return False
     inner = _nested_object(data, kind)
@@ -90,12 +90,12 @@ def _is_omitted(data: Mapping[str, Any], notifier: str, kind: str, field: str = 
 
 def _nested_object(data: Mapping[str, Any], kind: str) -> dict[str, Any] | None:
     """Return the request's field `kind` with its short form expanded, or None if the result is not an object."""
-    given, record = data.get(kind), record_in(kind)
-    value = (given or {}) if record is None else record.expanded(given)
+    given, record = data.get(kind), field_record_type(kind)
+    value = (given or {}) if record is None else record.expand_shorthand(given)
     return cast("dict[str, Any]", value) if isinstance(value, dict) else None
 
 
-def with_secrets(data: Mapping[str, Any], secrets: Secrets) -> dict[str, Any]:
+def with_secrets(data: Mapping[str, Any], secrets: ChannelSecrets) -> dict[str, Any]:
     """Return the request `data` with the given secrets filled in."""
     complete = {**data}
     for path, secret in secrets.items():
@@ -104,12 +104,12 @@ def with_secrets(data: Mapping[str, Any], secrets: Secrets) -> dict[str, Any]:
     return complete
 
 
-def server_of(channel: Channel) -> str:
+def secret_destination(channel: Channel) -> str:
     """Return the server to which the channel's secrets are sent. Only the public fields are read."""
-    server = KINDS[channel.kind].server
-    return channel.target if server is None else server(channel.document())
+    server = CHANNEL_KINDS[channel.kind].server
+    return channel.target if server is None else server(channel.to_document())
 
 
-def is_bound(field: str) -> bool:
+def is_bound_to_server(field: str) -> bool:
     """Return whether a secret must be entered again when the channel's server changes."""
     return field not in _URL_FIELDS

@@ -14,10 +14,10 @@ from pydantic import AfterValidator, Field
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Text
 
-MAX_URL: Final = 2000
+MAX_URL_CHARS: Final = 2000
 
 
-def checked_url(text: str) -> str:
+def validate_http_url(text: str) -> str:
     fix = "write https://host/path or http://host/path"
     if any(char <= " " or char == "\x7f" for char in text):
         raise ValueError(f"contains white space or control characters: {fix}")
@@ -32,7 +32,7 @@ def checked_url(text: str) -> str:
 
 
 def _check_topic_url(text: str) -> str:
-    if not re.fullmatch(r".*/[-\w]{1,64}/?", urlsplit(checked_url(text)).path, re.ASCII):
+    if not re.fullmatch(r".*/[-\w]{1,64}/?", urlsplit(validate_http_url(text)).path, re.ASCII):
         raise ValueError("does not end with a topic of 1 to 64 letters, digits, - and _: write https://ntfy.sh/TOPIC")
     return text
 
@@ -46,7 +46,7 @@ def _check_server(text: str) -> str:
 
 
 def _check_public_url(text: str) -> str:
-    if text and set("@?#") & set(checked_url(text)):
+    if text and set("@?#") & set(validate_http_url(text)):
         raise ValueError("has a login or a query, but everybody can read this field: write https://host")
     return text
 
@@ -66,20 +66,22 @@ _check_integration_key: Final = _pattern_validator(
 )
 _check_api_key: Final = _pattern_validator(r"[-\w]+", "is not an API key: write that of an integration of the type API")
 
-ServiceUrl = Annotated[str, Field(max_length=MAX_URL), AfterValidator(lambda text: text and checked_url(text))]
+ServiceUrl = Annotated[
+    str, Field(max_length=MAX_URL_CHARS), AfterValidator(lambda text: text and validate_http_url(text))
+]
 """The URL of a service. It is empty if the channel is of another kind."""
 
 
 class Ntfy(Document, frozen=True, gc=False, omit_defaults=True):
     """A topic of ntfy, a push notification service."""
 
-    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(_check_topic_url)]
+    url: Annotated[str, Field(min_length=1, max_length=MAX_URL_CHARS), AfterValidator(_check_topic_url)]
     """The server and the topic. Secret, because whoever knows a topic can often read it."""
     token: Annotated[Text, AfterValidator(_check_token)] = ""
     """An access token. Secret."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Accept a URL as the short form."""
         return {"url": data} if isinstance(data, str) else data
 
@@ -93,7 +95,7 @@ class Integration(Document, frozen=True, gc=False, omit_defaults=True):
     """`us`, `eu` or a URL. Empty: `us`."""
 
     @classmethod
-    def expanded(cls, data: Any) -> Any:
+    def expand_shorthand(cls, data: Any) -> Any:
         """Accept a key as the short form."""
         return {"key": data} if isinstance(data, str) else data
 

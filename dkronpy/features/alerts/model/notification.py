@@ -7,17 +7,17 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem, Trend
+from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, Outage, OutageKind
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 
-class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The entry for one job or one cluster alarm in a notification. `name` is the name of the job or alarm."""
 
     name: str
     outage: Outage
     """The newest outage. If it has ended, its `recovery_due` is positive if the receiver knew of the outage."""
-    occasion: Occasion = Occasion.NEWS
+    occasion: NotificationReason = NotificationReason.NEWS
     by: str = ""
     """The user who acknowledged or silenced the failure, if the notification is about that."""
     urgent: bool = False
@@ -25,7 +25,7 @@ class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The job's owner. A channel's hourly limit applies to each owner in a team separately."""
     flapping: Flapping | None = None
     """Set if the job keeps failing and recovering, or has just stopped doing so."""
-    trend: Trend | None = None
+    trend: DurationTrend | None = None
     """Set if the job takes longer each day. `outage` is then only a placeholder."""
     anew: bool = False
     """Whether a paging service must open a new incident, because an earlier incident may still be open there."""
@@ -47,13 +47,13 @@ class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.ended > 0 and self.outage.recovery_due > 0
 
     @property
-    def calms(self) -> bool:
-        return self.ended > 0 or self.occasion is Occasion.TAKEN
+    def is_ended_or_acknowledged(self) -> bool:
+        return self.ended > 0 or self.occasion is NotificationReason.TAKEN
 
     @property
     def key(self) -> str:
         """An identifier such as `job backup` or `fault disk/n1`. It also names the incident at a paging service."""
-        return f"{'fault' if self.outage.problem is Problem.FAULT else 'job'} {self.name}"
+        return f"{'fault' if self.outage.problem is OutageKind.FAULT else 'job'} {self.name}"
 
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -61,7 +61,7 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     channel: str
     made: TimeNs
-    subjects: tuple[Subject, ...]
+    subjects: tuple[NotificationSubject, ...]
     address: str = ""
     """The receiver's mail address if the channel is `owner`."""
     more: int = 0
@@ -117,12 +117,12 @@ def node_of_alarm(name: str) -> str:
     return "" if kind in ("channel", "standby") else node
 
 
-def title_of(title: str, text: str) -> str:
+def alarm_title(title: str, text: str) -> str:
     """Return an alarm's title. Releases up to 0.2.0 store no title, so fall back to the text's first sentence."""
     return title or text.partition(". ")[0].rstrip(".") + "."
 
 
-class Absences(msgspec.Struct, frozen=True, gc=False):
+class LegacyAbsences(msgspec.Struct, frozen=True, gc=False):
     """How long a node's latest short absences `took`, oldest first, and when it `returned` from the last one. Only
     release 0.3.0 uses this, but its stores and backups must still open."""
 

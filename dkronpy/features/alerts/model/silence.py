@@ -11,16 +11,16 @@ import msgspec
 from pydantic import AfterValidator, Field
 
 from dkronpy.core.model.calendar import Blackout, Blackouts
-from dkronpy.core.model.names import is_named
+from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import MAX_ENTRIES, Duration, Key, List, SpecError, Text, Time
+from dkronpy.core.values.fields import MAX_MAP_ENTRIES, Duration, List, MapKey, SpecError, Text, Time
 from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs
 
 # ---- The record.
 
-TAKEN_FOR: Final = 4 * HOUR
+DEFAULT_ACKNOWLEDGE_DURATION_NS: Final = 4 * HOUR
 
-Patterns = Annotated[List[Key], Field(max_length=MAX_ENTRIES)]
+NamePatterns = Annotated[List[MapKey], Field(max_length=MAX_MAP_ENTRIES)]
 
 
 class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -55,9 +55,9 @@ class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return whether the silence matches a message to `channel`, regardless of the time. `job` is "" for an alarm,
         and `nodes` are the nodes on which something went wrong."""
         return (
-            (not self.jobs or (job != "" and is_named(job, self.jobs)))
-            and (not self.nodes or (len(nodes) > 0 and all(is_named(node, self.nodes) for node in nodes)))
-            and (not self.channels or is_named(channel, self.channels))
+            (not self.jobs or (job != "" and matches_any_pattern(job, self.jobs)))
+            and (not self.nodes or (len(nodes) > 0 and all(matches_any_pattern(node, self.nodes) for node in nodes)))
+            and (not self.channels or matches_any_pattern(channel, self.channels))
         )
 
 
@@ -72,7 +72,7 @@ def _check_duration(ns: DurationNs) -> DurationNs:
 
 _SilenceDuration = Annotated[Duration, AfterValidator(_check_duration)]
 
-MAX_PERSON: Final = 60
+MAX_USER_NAME_CHARS: Final = 60
 
 
 def _normalize_user_name(name: str) -> str:
@@ -82,15 +82,15 @@ def _normalize_user_name(name: str) -> str:
     return name
 
 
-_UserName = Annotated[str, Field(max_length=MAX_PERSON), AfterValidator(_normalize_user_name)]
+_UserName = Annotated[str, Field(max_length=MAX_USER_NAME_CHARS), AfterValidator(_normalize_user_name)]
 
 
 class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A request for a silence."""
 
-    jobs: Patterns = ()
-    nodes: Patterns = ()
-    channels: Patterns = ()
+    jobs: NamePatterns = ()
+    nodes: NamePatterns = ()
+    channels: NamePatterns = ()
     duration: _SilenceDuration = msgspec.field(default=0, name="for")
     until: Time = None
     until_success: bool | None = None
@@ -105,7 +105,7 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
         if self.duration and self.until:
             raise ValueError("the silence has two ends: give either for or until")
 
-    def silence(self, now: TimeNs, by: str, broken: Container[str]) -> Silence:
+    def to_silence(self, now: TimeNs, by: str, broken: Container[str]) -> Silence:
         """Return a silence that begins now. `broken` has the names of all broken jobs. Raises SpecError."""
         until = now + self.duration if self.duration else self.until
         silence = Silence(self.jobs, self.nodes, self.channels, until, windows=self.windows, reason=self.reason)
@@ -119,10 +119,10 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
         return msgspec.structs.replace(silence, until_success=until_success, since=now, by=self.name or by)
 
 
-class TakeSpec(Document, frozen=True, gc=False, omit_defaults=True):
+class AcknowledgeSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A request to acknowledge a failure, or to assign it to another user."""
 
-    duration: _SilenceDuration = msgspec.field(default=TAKEN_FOR, name="for")
+    duration: _SilenceDuration = msgspec.field(default=DEFAULT_ACKNOWLEDGE_DURATION_NS, name="for")
     reason: Text | None = None
     """A note. Without it, the note of the current acknowledgement is kept."""
     name: _UserName = ""
@@ -130,7 +130,7 @@ class TakeSpec(Document, frozen=True, gc=False, omit_defaults=True):
     to: _UserName = ""
     """The user to whom the failure is assigned. The default is the author."""
 
-    def silence(self, job: str, now: TimeNs, by: str, note: str) -> Silence:
+    def to_silence(self, job: str, now: TimeNs, by: str, note: str) -> Silence:
         """Return the acknowledgement as a silence. `note` is the reason in the acknowledgement that it replaces."""
         author = self.name or by
         return Silence(

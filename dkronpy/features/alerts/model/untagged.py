@@ -13,12 +13,12 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import TimeNs
 
-ANY_SERVER: Final = {"dkron_server": "true:1"}
+ANY_SERVER_TAGS: Final = {"dkron_server": "true:1"}
 """The tags that make a job run on exactly one of the live servers."""
-ALARM: Final = "untagged"
+UNTAGGED_ALARM: Final = "untagged"
 
 
-class Growth(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class SingleNodeJobs(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The stored record of which jobs were created while the cluster had a single node."""
 
     alone: TimeNs = 0
@@ -26,26 +26,26 @@ class Growth(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     accepted: TimeNs = 0
     """A user has confirmed that the jobs created up to this time are meant to run on every node."""
 
-    def undecided(self, jobs: Iterable[Job]) -> list[Job]:
+    def find_undecided(self, jobs: Iterable[Job]) -> list[Job]:
         """Return the untagged jobs from the single-node time for which no user has confirmed where they should run."""
         return [job for job in jobs if self.accepted < job.created <= self.alone and is_untagged(job)]
 
 
 def is_untagged(job: Job) -> bool:
     """Return whether the job runs on every node that has its executor."""
-    return not job.tags and not job.external
+    return not job.tags and not job.is_external
 
 
-def is_alone(nodes: Iterable[Member]) -> bool:
+def is_single_node(nodes: Iterable[Member]) -> bool:
     """Return whether the cluster has a single node. A failed node still counts, because it may come back."""
     return sum(node.status in (MemberStatus.ALIVE, MemberStatus.FAILED) for node in nodes) <= 1
 
 
-def multiplied(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
+def find_multiplied_jobs(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
     """Return the sorted names of the untagged `jobs` that now run on more than one node."""
     executors = {job.executor for job in jobs}
     # Nodes without limits accept any job, so they are counted once for each executor instead of once for each job.
-    unlimited = {name: sum(n.alive and n.limits is None and n.can_run(name) for n in nodes) for name in executors}
+    unlimited = {name: sum(n.is_alive and n.limits is None and n.can_run(name) for n in nodes) for name in executors}
     limited = [node for node in nodes if node.limits is not None]
     running = (job for job in jobs if not (job.disabled or job.shadow))
     return sorted(job.name for job in running if unlimited[job.executor] + len(_eligible_nodes(job, limited)) > 1)
@@ -53,10 +53,10 @@ def multiplied(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
 
 def _eligible_nodes(job: Job, nodes: Iterable[Member]) -> list[Member]:
     executor, config = job.executor, job.executor_config
-    return [node for node in nodes if node.alive and node.can_run(executor) and not node.refusal(executor, config)]
+    return [node for node in nodes if node.is_alive and node.can_run(executor) and not node.refusal(executor, config)]
 
 
-def obstacle(job: Job, nodes: Sequence[Member]) -> str:
+def explain_untaggable(job: Job, nodes: Sequence[Member]) -> str:
     """Return why the job can't get `ANY_SERVER_TAGS` and what to do instead, or "" if it can."""
     if directory := job.source or job.removed_from:
         return f'it comes from the directory {directory}: write dkron: {{tags: {{dkron_server: "true:1"}}}} there'

@@ -14,40 +14,40 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.routing.alarms import review_alarms
-from dkronpy.features.alerts.routing.blocked import below_broken
-from dkronpy.features.alerts.routing.review import Review
-from dkronpy.features.alerts.state.agenda import Round
-from dkronpy.features.alerts.state.alerts import Alerts
+from dkronpy.features.alerts.routing.alarms import evaluate_alarms
+from dkronpy.features.alerts.routing.blocked import descendants_of_broken
+from dkronpy.features.alerts.routing.evaluation import JobEvaluation
+from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.silences import is_over, next_window, silent_until
 
-REVIEWS: Final = 500
+MAX_EVALUATIONS_PER_STEP: Final = 500
 """This limit keeps a large batch from delaying scheduled runs."""
 
 
-def notify(alerts: Alerts, step: Step, now: TimeNs) -> None:
+def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
     """Record delivery results, start or continue a batch, and write as many changes as fit into the step."""
-    board, pending, outbox = alerts.board, alerts.agenda, alerts.outbox
+    scheduler, pending, outbox = alerts.scheduler, alerts.pending, alerts.outbox
     while outbox.deliveries:
         delivery = outbox.deliveries.popleft()
-        outbox.record(delivery, now)
-        outbox.note_broken_again(delivery.id, board.states)
-    if outbox.forwarded:  # the fallback channels must be logged, so that they get the recovery too
-        pending.add(outbox.forwarded, now)
-        outbox.forwarded.clear()
-    due = pending.next_round
-    if pending.round is None and board.cursor.notified == pending.notified and due is not None and due <= now:
+        outbox.record_delivery(delivery, now)
+        outbox.note_broken_again(delivery.id, scheduler.states)
+    if outbox.forwarded_jobs:  # the fallback channels must be logged, so that they get the recovery too
+        pending.add(outbox.forwarded_jobs, now)
+        outbox.forwarded_jobs.clear()
+    due = pending.next_batch_time
+    if pending.batch is None and scheduler.cursor.notified == pending.last_batch_id and due is not None and due <= now:
         for id in [id for id, silence in pending.silences.items() if is_over(silence, now)]:
             _end_silence(alerts, id)
-        new_batch = pending.begin_round(board.states, now)
+        new_batch = pending.begin_batch(scheduler.states, now)
         # Jobs are taken from the end of the list, so this puts the dependents of broken jobs after the other jobs.
-        new_batch.jobs = [*dict.fromkeys([*below_broken(board, new_batch.jobs), *new_batch.jobs])]
-        new_batch.last_words = outbox.last_words()
-    if (batch := pending.round) is not None:
-        if board.hold.active:  # this cluster is a standby, and the active cluster notifies about jobs
+        new_batch.jobs = [*dict.fromkeys([*descendants_of_broken(scheduler, new_batch.jobs), *new_batch.jobs])]
+        new_batch.last_messages = outbox.last_messages()
+    if (batch := pending.batch) is not None:
+        if scheduler.hold.active:  # this cluster is a standby, and the active cluster notifies about jobs
             batch.jobs.clear()
-        for _ in range(REVIEWS):
-            if not batch.jobs or not step.room(1):
+        for _ in range(MAX_EVALUATIONS_PER_STEP):
+            if not batch.jobs or not step.has_room(1):
                 break
             _evaluate_job(alerts, step, batch, batch.jobs.pop())
         if not batch.jobs:
@@ -55,54 +55,54 @@ def notify(alerts: Alerts, step: Step, now: TimeNs) -> None:
     _write_batch(alerts, step)
 
 
-def _evaluate_job(alerts: Alerts, step: Step, batch: Round, name: str) -> None:
-    board = alerts.board
-    pending, job = alerts.agenda, board.known_job(name)
-    evaluation = Review(alerts, batch, job or Job(name))
+def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name: str) -> None:
+    scheduler = alerts.scheduler
+    pending, job = alerts.pending, scheduler.known_job(name)
+    evaluation = JobEvaluation(alerts, batch, job or Job(name))
     evaluation.run()
-    if evaluation.state != board.state(name):
-        step.set_state(board.states, name, evaluation.state)
-    pending.look_again(name, evaluation.again)
-    for jobs, belongs in ((pending.open, evaluation.is_open), (pending.watched, evaluation.watched)):
+    if evaluation.state != scheduler.state(name):
+        step.set_state(scheduler.states, name, evaluation.state)
+    pending.schedule_evaluation(name, evaluation.next_evaluation)
+    for jobs, belongs in ((pending.open_jobs, evaluation.is_open), (pending.watched_jobs, evaluation.watched)):
         (jobs.add if belongs else jobs.discard)(name)
-    if name in pending.awaited:
+    if name in pending.awaiting_success:
         for id, silence in list(pending.silences.items()):
             if silence.until_success and silence.job == name and (job is None or _is_silence_over(silence, evaluation)):
                 _end_silence(alerts, id)
 
 
-def _is_silence_over(silence: Silence, evaluation: Review) -> bool:
+def _is_silence_over(silence: Silence, evaluation: JobEvaluation) -> bool:
     """Return whether an `until_success` silence is over. An acknowledgement also ends if the job is disabled."""
-    return not evaluation.in_trouble and (silence.taken or (evaluation.state.last_success or 0) > silence.since)
+    return not evaluation.is_unhealthy and (silence.taken or (evaluation.state.last_success or 0) > silence.since)
 
 
-def _end_silence(alerts: Alerts, id: str) -> None:
-    alerts.agenda.set_silence(id, None, alerts.board.now)
-    alerts.agenda.finished.append(("silences", id))
+def _end_silence(alerts: AlertState, id: str) -> None:
+    alerts.pending.set_silence(id, None, alerts.scheduler.now)
+    alerts.pending.to_delete.append(("silences", id))
 
 
-def _make_notifications(alerts: Alerts, batch: Round) -> None:
-    pending, now = alerts.agenda, alerts.board.now
-    times = review_alarms(alerts, batch)
+def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> None:
+    pending, now = alerts.pending, alerts.scheduler.now
+    times = evaluate_alarms(alerts, batch)
     for silence in pending.silences.values():
         times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
-    pending.look_again("", min(times, default=None))
-    for receiver, subjects in batch.news.items():
+    pending.schedule_evaluation("", min(times, default=None))
+    for receiver, subjects in batch.subjects.items():
         alerts.outbox.add(receiver, subjects, now)
-    alerts.outbox.forget_old(now)
-    pending.round, pending.notified = None, batch.id
+    alerts.outbox.prune(now)
+    pending.batch, pending.last_batch_id = None, batch.id
 
 
-def _write_batch(alerts: Alerts, step: Step) -> None:
+def _write_batch(alerts: AlertState, step: Step) -> None:
     """Write the notifications. After the last one, complete the batch and delete the ended alarms and silences."""
-    board, pending, outbox = alerts.board, alerts.agenda, alerts.outbox
-    while outbox.unwritten and step.room(1):
+    scheduler, pending, outbox = alerts.scheduler, alerts.pending, alerts.outbox
+    while outbox.unwritten and step.has_room(1):
         id = next(iter(outbox.unwritten))
         del outbox.unwritten[id]
         step.put("notifications", id, outbox.notifications.get(id))
-    if outbox.unwritten or pending.round is not None:
+    if outbox.unwritten or pending.batch is not None:
         return
-    if board.cursor.notified != pending.notified:
-        step.cursor = board.cursor = replace(board.cursor, notified=pending.notified)
-    while pending.finished and step.room(1):
-        step.done.add(pending.finished.pop())
+    if scheduler.cursor.notified != pending.last_batch_id:
+        step.cursor = scheduler.cursor = replace(scheduler.cursor, notified=pending.last_batch_id)
+    while pending.to_delete and step.has_room(1):
+        step.handled_requests.add(pending.to_delete.pop())

@@ -11,37 +11,49 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.alert_state import Told
-from dkronpy.core.model.job import Job, JobState, JobStatus
-from dkronpy.core.model.outage import SLOW, Event, Outage, Problem
-from dkronpy.core.model.runs.execution import BY_HAND, Execution, Reason, State, Trigger
-from dkronpy.core.model.runs.figures import RunMark
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.counters import KNOWN, usual_duration
-from dkronpy.core.planner.missing_nodes import last_node
+from dkronpy.core.model.alert_state import StagedNotificationLog
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.statistics import ExecutionSummary
+from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE, usual_duration
+from dkronpy.core.planner.missing_nodes import unknown_last_node
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
-from dkronpy.core.values.units import SECOND, TimeNs, whole_seconds
-from dkronpy.features.alerts.state.alerts import Alerts
-from dkronpy.features.alerts.state.patterns import CLOSE, IN_A_ROW, kind_of, with_success
-from dkronpy.features.alerts.state.timing import SPACING, is_ripe
+from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
+from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.patterns import (
+    FLAPPING_WINDOW_NS,
+    LONG_OUTAGE_FAILURES,
+    flapping_problem,
+    update_daily_durations,
+)
+from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_threshold
 
-MAX_DISPLACED: Final = 3
+DISPLACED_RUNS_THRESHOLD: Final = 3
 """How many runs in a row must be skipped or replaced before that is an outage, unless the job is urgent."""
 _SHORT_RUN_DIVISOR: Final = 10
 """A run is unusually short if it takes less than a tenth of the usual time."""
 _MIN_USUAL_DURATION_NS: Final = 10 * SECOND
 """A job that usually takes less time than this never has unusually short runs."""
 _MAX_NAMED_NODES: Final = 10
-_PROBLEM_SEVERITY: Final = {Problem.UNUSUAL: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.MISSED: 1, Problem.FAILED: 2}
+_PROBLEM_SEVERITY: Final = {
+    OutageKind.UNUSUAL: 0,
+    OutageKind.LATE: 1,
+    OutageKind.LONG: 1,
+    OutageKind.MISSED: 1,
+    OutageKind.FAILED: 2,
+}
 """During an outage, only a more severe problem causes another notification."""
 
 
-def failing(
-    alerts: Alerts,
+def record_problem(
+    alerts: AlertState,
     state: JobState,
     job: str,
-    problem: Problem,
+    problem: OutageKind,
     group: int,
     *,
     since: TimeNs,
@@ -54,28 +66,28 @@ def failing(
 ) -> JobState:
     """Begin or continue the job's outage with a problem of one run, or of `count` fires. `node` is the absent node that
     caused the problem, and `where` lists the nodes on which the problem happened."""
-    board = alerts.board
-    if is_silent(board, job):
+    scheduler = alerts.scheduler
+    if is_shadow_job(scheduler, job):
         return state
-    pending, old, now = alerts.agenda, state.outage, board.now
-    if not covers(old, Problem.MISSED):
+    pending, old, now = alerts.pending, state.outage, scheduler.now
+    if not is_covered(old, OutageKind.MISSED):
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
     # An empty name stands for the nodes that are left out.
     where = (*where[:_MAX_NAMED_NODES], "") if len(where) > _MAX_NAMED_NODES else tuple(where or filter(None, [node]))
-    new = Outage(problem, since, pending.due(now), group, group, count, node, detail)
-    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW)
+    new = Outage(problem, since, pending.due_time(now), group, group, count, node, detail)
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW_OUTAGE_KINDS)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
-        outage, state = following(alerts, job, old, new), replace(state, told=state.told or Told())
+        outage, state = mark_relapse(alerts, job, old, new), replace(state, told=state.told or StagedNotificationLog())
     else:
         count = 0 if group == old.last else count
         outage = _merge_outage(old, replace(new, count=count))
-        if _meets_threshold(board, job, outage) and not _meets_threshold(board, job, old):
+        if _meets_threshold(scheduler, job, outage) and not _meets_threshold(scheduler, job, old):
             outage = replace(outage, due=new.due)  # notify even if the job recovers before the next batch
-    if outage.due == new.due or (old is not None and old.ended) or job in pending.watched:
+    if outage.due == new.due or (old is not None and old.ended) or job in pending.watched_jobs:
         pending.add((job,), now)
-    if outage.count >= IN_A_ROW and not state.flaps:
+    if outage.count >= LONG_OUTAGE_FAILURES and not state.is_flapping:
         state = replace(state, flapping=None)
-    elif (flapping := state.flapping) is not None and flapping.problem is kind_of(new) and not by_hand:
+    elif (flapping := state.flapping) is not None and flapping.problem is flapping_problem(new) and not by_hand:
         state = replace(
             state, flapping=replace(flapping, failures=flapping.failures + count, runs=flapping.runs + count)
         )
@@ -104,106 +116,125 @@ def _merge_outage(old: Outage, new: Outage) -> Outage:
     )
 
 
-def following(alerts: Alerts, job: str, old: Outage | None, new: Outage) -> Outage:
+def mark_relapse(alerts: AlertState, job: str, old: Outage | None, new: Outage) -> Outage:
     """Return the outage `new`, marked as a relapse if the previous outage has only just ended."""
-    board = alerts.board
+    scheduler = alerts.scheduler
     if old is None or old.by_hand or new.by_hand:
         return new
-    if old.ended + SPACING <= board.now or not _meets_threshold(board, job, old):
+    if old.ended + MESSAGE_SPACING_NS <= scheduler.now or not _meets_threshold(scheduler, job, old):
         return new
     # If the recovery was never sent, receivers still believe that the job is broken, and need no new message.
     known = (
-        old.relapse and not _is_worse(old, new.problem, new.node) and not alerts.outbox.may_have_told(job, old.ended)
+        old.relapse
+        and not _is_worse(old, new.problem, new.node)
+        and not alerts.outbox.may_have_notified(job, old.ended)
     )
     return replace(new, relapse=True, continues=(old.continues or old.due) if known else 0)
 
 
-def _should_reopen(alerts: Alerts, name: str, state: JobState, ended: Outage) -> bool:
+def _should_reopen(alerts: AlertState, name: str, state: JobState, ended: Outage) -> bool:
     """Return whether a failure reopens an ended outage, because nobody has been notified of the recovery yet.
 
     If the job has a threshold (`notify.after`), a success resets the count. The outage is then only reopened if it had
     reached the threshold and still awaits its notification."""
-    job = alerts.board.known_job(name)
+    job = alerts.scheduler.known_job(name)
     if job is not None and job.notify.after:
-        return is_untold(alerts, job, ended) and not state.flaps
-    return alerts.agenda.is_pending(ended) and not state.flaps and not alerts.outbox.may_have_told(name, ended.ended)
+        return is_awaiting_notification(alerts, job, ended) and not state.is_flapping
+    return (
+        alerts.pending.is_pending(ended)
+        and not state.is_flapping
+        and not alerts.outbox.may_have_notified(name, ended.ended)
+    )
 
 
-def is_untold(alerts: Alerts, job: Job, outage: Outage | None) -> bool:
+def is_awaiting_notification(alerts: AlertState, job: Job, outage: Outage | None) -> bool:
     """Return whether the outage has reached the job's threshold, but no notification batch has handled it yet."""
-    return outage is not None and outage.due > alerts.agenda.notified and is_ripe(job, outage, alerts.board.now)
+    return (
+        outage is not None
+        and outage.due > alerts.pending.last_batch_id
+        and meets_threshold(job, outage, alerts.scheduler.now)
+    )
 
 
-def _meets_threshold(board: Board, name: str, outage: Outage) -> bool:
-    job = board.known_job(name)
-    return job is None or is_ripe(job, outage, board.now)
+def _meets_threshold(scheduler: SchedulerState, name: str, outage: Outage) -> bool:
+    job = scheduler.known_job(name)
+    return job is None or meets_threshold(job, outage, scheduler.now)
 
 
-def is_silent(board: Board, name: str) -> bool:
+def is_shadow_job(scheduler: SchedulerState, name: str) -> bool:
     """Return whether the job is a shadow, whose fires start nothing and cause no notifications."""
-    job = board.jobs.get(name)
+    job = scheduler.jobs.get(name)
     # With pending edits, the problem may belong to a newer definition. If that is a shadow too, applying the edit
     # deletes the outage anyway.
-    return job is not None and job.shadow and not board.is_edited(name)
+    return job is not None and job.shadow and not scheduler.has_unadopted_edit(name)
 
 
-def covers(outage: Outage | None, problem: Problem, node: str = "") -> bool:
+def is_covered(outage: Outage | None, problem: OutageKind, node: str = "") -> bool:
     """Return whether the outage is open and at least as bad as the problem, which the absent `node` may have caused."""
     return outage is not None and not outage.ended and not _is_worse(outage, problem, node)
 
 
-def _is_worse(outage: Outage, problem: Problem, node: str) -> bool:
+def _is_worse(outage: Outage, problem: OutageKind, node: str) -> bool:
     """Return whether a problem is more severe than the outage, or shows that an absent node is not the cause."""
     # Runs that take too long and runs that are lost with their node can alternate for days.
-    if node and outage.problem is Problem.LONG:
+    if node and outage.problem is OutageKind.LONG:
         return False
-    is_own_failure = problem in (Problem.FAILED, Problem.LONG) and not node
+    is_own_failure = problem in (OutageKind.FAILED, OutageKind.LONG) and not node
     return _PROBLEM_SEVERITY[problem] > _PROBLEM_SEVERITY[outage.problem] or (is_own_failure and outage.node != "")
 
 
-def recovered(alerts: Alerts, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
+def record_success(alerts: AlertState, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
     """Return the job's state after a run that succeeded."""
-    old, pending, now = state.outage, alerts.agenda, alerts.board.now
+    old, pending, now = state.outage, alerts.pending, alerts.scheduler.now
     if (flapping := state.flapping) is not None:
-        has_expired = not flapping.lasts and now > flapping.failed + CLOSE and job not in pending.open
+        has_expired = (
+            not flapping.is_active and now > flapping.failed + FLAPPING_WINDOW_NS and job not in pending.open_jobs
+        )
         state = replace(state, flapping=None if has_expired else replace(flapping, runs=flapping.runs + 1))
-    if job in pending.awaited:
+    if job in pending.awaiting_success:
         pending.add((job,), now)
     if old is None or old.ended or (old.blocked_by and state.status_group < old.noticed):
         return state  # a run from before the job was blocked doesn't end the outage
     pending.add((job,), now)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
-    was_notified = old.due <= pending.notified and old.problem is not Problem.UNUSUAL
-    recovery_due = pending.due(now) if was_notified else 0
+    was_notified = old.due <= pending.last_batch_id and old.problem is not OutageKind.UNUSUAL
+    recovery_due = pending.due_time(now) if was_notified else 0
     outage = replace(old, ended=now, recovery_due=recovery_due, by_hand=old.by_hand or by_hand)
     if was_notified and _is_notification_overdue(alerts, job, state, outage):
-        outage = replace(outage, due=pending.due(now), recovery_due=0, continues=old.continues or old.due)
+        outage = replace(outage, due=pending.due_time(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)
 
 
-def _is_notification_overdue(alerts: Alerts, name: str, state: JobState, outage: Outage) -> bool:
+def _is_notification_overdue(alerts: AlertState, name: str, state: JobState, outage: Outage) -> bool:
     """Return whether the outage has lasted for the job's `notify.after`, but nobody was notified. That happens if a
     change of leader delays the notification batch."""
-    job = alerts.board.known_job(name)
-    if job is None or not job.notify.patience or state.told is None or not is_ripe(job, outage, alerts.board.now):
+    job = alerts.scheduler.known_job(name)
+    if (
+        job is None
+        or not job.notify.min_outage_duration
+        or state.told is None
+        or not meets_threshold(job, outage, alerts.scheduler.now)
+    ):
         return False
-    return all(entry.about != outage.due for entry in state.told.at(alerts.agenda.notified).heard)
+    return all(entry.about != outage.due for entry in state.told.log_at(alerts.pending.last_batch_id).heard)
 
 
-def timed(alerts: Alerts, state: JobState, job: str, result: Execution | RunMark) -> JobState:
+def record_duration(alerts: AlertState, state: JobState, job: str, result: Execution | ExecutionSummary) -> JobState:
     """Return the job's state with the duration of an execution that succeeded."""
-    board = alerts.board
+    scheduler = alerts.scheduler
     if result.started is None or result.finished is None:
         return state
-    pace = with_success(state.pace, result.finished - result.started, board.now)
+    pace = update_daily_durations(state.pace, result.finished - result.started, scheduler.now)
     if pace is state.pace:
         return state
-    if pace is not None and pace.noticed == board.now:
-        alerts.agenda.add((job,), board.now)
+    if pace is not None and pace.noticed == scheduler.now:
+        alerts.pending.add((job,), scheduler.now)
     return replace(state, pace=pace)
 
 
-def run_failed(alerts: Alerts, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str) -> JobState:
+def record_failed_run(
+    alerts: AlertState, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str
+) -> JobState:
     """Return the job's state after a run that did not succeed on all nodes.
 
     `killed_by` and `cause` describe the execution that ended last. `killed_by` is a user's name, "" if a newer run
@@ -213,121 +244,125 @@ def run_failed(alerts: Alerts, state: JobState, job: Job, run: Run, *, killed_by
         if killed_by:
             return state
         if all(execution.attempt == 1 for execution in failed):  # otherwise it has failed, and lost its retry
-            return displaced(alerts, state, job, failed[0], "replaced", "the next run was due before it had finished")
+            return record_displaced_run(
+                alerts, state, job, failed[0], "replaced", "the next run was due before it had finished"
+            )
     lost_on = [execution.node for execution in failed if execution.state in (State.LOST, State.MISSED)]
-    away = [node for node in lost_on if node not in alerts.board.spools]  # only connected nodes have an entry
-    return failing(
+    away = [node for node in lost_on if node not in alerts.scheduler.spools]  # only connected nodes have an entry
+    return record_problem(
         alerts,
         state,
         run.job,
-        Problem.FAILED,
+        OutageKind.FAILED,
         run.group,
-        since=run.ended,
+        since=run.ended_at,
         node=away[0] if away and len(away) == len(failed) else "",
         where=[execution.node for execution in failed],
         cause=cause,
-        by_hand=run.by_hand,
+        by_hand=run.is_user_triggered,
     )
 
 
-def outdated(alerts: Alerts, job: str, before: JobState, after: JobState) -> JobState:
+def reconcile_older_run(alerts: AlertState, job: str, before: JobState, after: JobState) -> JobState:
     """Correct the state `after` the failure of a run that ended later than a newer run. If the newer run succeeded, the
     outage ends at once, but users are still notified of the failure."""
     works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0)
-    return recovered(alerts, after, job) if works else after
+    return record_success(alerts, after, job) if works else after
 
 
-def did_not_run(alerts: Alerts, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
+def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
     """Return the job's state after fires that should have run but did not."""
     lacks_node = result.state is State.MISSED and result.reason == Reason.SUPERSEDED
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
-    return failing(
+    return record_problem(
         alerts,
         state,
         job.name,
-        Problem.MISSED,
+        OutageKind.MISSED,
         result.group,
         since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
-        node=away_node(alerts.board, state, job) if lacks_node else "",
+        node=find_absent_node(alerts.scheduler, state, job) if lacks_node else "",
         detail=detail,
         count=result.count,
-        by_hand=result.trigger in BY_HAND,
+        by_hand=result.trigger in USER_TRIGGERS,
     )
 
 
-def away_node(board: Board, state: JobState, job: Job) -> str:
+def find_absent_node(scheduler: SchedulerState, state: JobState, job: Job) -> str:
     """Return the first node that could run the job and may come back; "" if there is none."""
     try:
-        absent = board.candidates.of(job).absent
+        absent = scheduler.candidates.for_job(job).absent
     except ValueError:  # the tags are invalid: see `find_nodes`
         return ""
-    return absent[0][0] if absent else next(iter(last_node(state, board.candidates)), "")
+    return absent[0][0] if absent else next(iter(unknown_last_node(state, scheduler.candidates)), "")
 
 
-def displaced(alerts: Alerts, state: JobState, job: Job, result: Execution, verb: str, why: str) -> JobState:
+def record_displaced_run(
+    alerts: AlertState, state: JobState, job: Job, result: Execution, verb: str, why: str
+) -> JobState:
     """Return the job's state after a run was skipped or replaced, as the job's settings allow. That becomes an outage
     if it keeps happening. For an urgent job, it counts like a failure."""
     count = state.overlaps + result.count
-    urgent = result.trigger not in BY_HAND and alerts.is_urgent(job)
-    outage = state.outage if covers(state.outage, Problem.MISSED) else None
-    keeps_happening = count >= (job.notify.failures if urgent else MAX_DISPLACED)
-    if outage is not None and not keeps_happening and outage.count + result.count < job.notify.failures:
+    urgent = result.trigger not in USER_TRIGGERS and alerts.is_urgent(job)
+    outage = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
+    keeps_happening = count >= (job.notify.min_failures if urgent else DISPLACED_RUNS_THRESHOLD)
+    if outage is not None and not keeps_happening and outage.count + result.count < job.notify.min_failures:
         # Only count it. Recording a missed run would notify at once, regardless of the job's `notify.after`.
-        state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=alerts.board.now))
-        alerts.agenda.add((job.name,), alerts.board.now)
+        state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=alerts.scheduler.now))
+        alerts.pending.add((job.name,), alerts.scheduler.now)
     elif outage is not None or keeps_happening:
         noun = "run" if result.attempt else "fire"
         which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
-        state = did_not_run(alerts, state, job, result, f"{which} {verb}: {why}")
+        state = record_missed_run(alerts, state, job, result, f"{which} {verb}: {why}")
     return replace(state, overlaps=count)
 
 
-def overlapped(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
+def record_overlap_skip(alerts: AlertState, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    return _record_skip(alerts, state, job, result, _describe_oldest_run(alerts.board, job.name) or result.error)
+    return _record_skip(alerts, state, job, result, _describe_oldest_run(alerts.scheduler, job.name) or result.error)
 
 
-def paused(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
+def record_pause_skip(alerts: AlertState, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after fires that were skipped because the cluster is paused. Users expect such skips, so
     they only count for urgent jobs and for a job's last fire."""
-    board = alerts.board
-    if board.pause is None or board.pause.restored or job.external:
+    scheduler = alerts.scheduler
+    if scheduler.pause is None or scheduler.pause.restored or job.is_external:
         return state  # the fires ran outside this cluster
-    if job.disabled or board.exclusions.at(job, result.fire) is not None:
+    if job.disabled or scheduler.exclusions.find(job, result.fire) is not None:
         return state  # the fires would not have run anyway
-    matters = alerts.is_urgent(job) or _is_last_fire(board, job, result)
+    matters = alerts.is_urgent(job) or _is_last_fire(scheduler, job, result)
     return _record_skip(alerts, state, job, result, "all scheduling was paused") if matters else state
 
 
-def _record_skip(alerts: Alerts, state: JobState, job: Job, result: Execution, why: str) -> JobState:
-    if _is_last_fire(alerts.board, job, result):
-        return did_not_run(alerts, state, job, result, f"its last fire was skipped: {why}")
-    return displaced(alerts, state, job, result, "skipped", why)
+def _record_skip(alerts: AlertState, state: JobState, job: Job, result: Execution, why: str) -> JobState:
+    if _is_last_fire(alerts.scheduler, job, result):
+        return record_missed_run(alerts, state, job, result, f"its last fire was skipped: {why}")
+    return record_displaced_run(alerts, state, job, result, "skipped", why)
 
 
-def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:
-    schedule = board.schedule(job) if result.trigger is Trigger.SCHEDULE and job.scheduled else None
+def _is_last_fire(scheduler: SchedulerState, job: Job, result: Execution) -> bool:
+    schedule = scheduler.schedule(job) if result.trigger is Trigger.SCHEDULE and job.is_scheduled else None
     return schedule is not None and next_fire(job, schedule, max(result.fire, result.last)) is None
 
 
-def _describe_oldest_run(board: Board, job: str) -> str:
+def _describe_oldest_run(scheduler: SchedulerState, job: str) -> str:
     """Say where and for how long the job's oldest run has been running. Return "" if no run is running."""
-    group = min(board.runs.in_flight.get(job, ()), default=0)
-    executions = board.runs[job, group].executions.values() if group else ()
+    group = min(scheduler.runs.in_flight.get(job, ()), default=0)
+    executions = scheduler.runs[job, group].executions.values() if group else ()
     for execution in executions:
         if execution.state is State.RUNNING and execution.started:
-            return f"a run has been going on for {whole_seconds(board.now - execution.started)} on {execution.node}"
+            return f"a run has been going on for {format_whole_seconds(scheduler.now - execution.started)} on {execution.node}"
     return ""
 
 
-def oddity(job: Job, before: JobState, result: Execution) -> str:
+def describe_anomaly(job: Job, before: JobState, result: Execution) -> str:
     """Return what is unusual about a successful execution. Return "" if nothing is, or if the job doesn't subscribe to
     such events. `before` is the job's state before this result."""
-    if Event.UNUSUAL not in job.notify.on or result.started is None or result.finished is None:
+    if NotifyEvent.UNUSUAL not in job.notify.on or result.started is None or result.finished is None:
         return ""
-    if not result.output_size and before.outputs >= KNOWN:
+    if not result.output_size and before.outputs >= DURATION_SAMPLE_SIZE:
         return f"it wrote no output, unlike the {before.outputs} runs before it"
     usual, took = usual_duration(before), result.finished - result.started
     if usual is not None and usual >= _MIN_USUAL_DURATION_NS and 0 <= took * _SHORT_RUN_DIVISOR < usual:
-        return f"it took {whole_seconds(took)}; usually it takes {whole_seconds(usual)}"
+        return f"it took {format_whole_seconds(took)}; usually it takes {format_whole_seconds(usual)}"
     return ""

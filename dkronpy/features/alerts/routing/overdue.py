@@ -8,19 +8,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import Job, JobState, last_of
-from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, last_finished_execution
+from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.planner.board import Board
-from dkronpy.core.planner.counters import KNOWN
+from dkronpy.core.planner.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.step import Step
-from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_duration, whole_seconds
-from dkronpy.features.alerts.routing.outages import away_node, covers, failing, is_silent
-from dkronpy.features.alerts.state.alerts import Alerts
+from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_duration, format_whole_seconds
+from dkronpy.features.alerts.routing.outages import find_absent_node, is_covered, is_shadow_job, record_problem
+from dkronpy.features.alerts.state.alerts import AlertState
 
-INTERVAL: Final = 5 * SECOND
-QUEUED: Final = 3600 * SECOND
+CHECK_INTERVAL_NS: Final = 5 * SECOND
+QUEUED_EXTRA_GRACE_NS: Final = 3600 * SECOND
 """This time is added to a job's `grace` while its run is queued behind other runs, unless the job is urgent."""
 _MIN_DURATION_LIMIT_NS: Final = 600 * SECOND
 """A shorter run never takes too long, unless its job sets `expected`."""
@@ -30,34 +31,34 @@ _AUTOMATIC_TRIGGERS: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
-def find_overdue(alerts: Alerts, step: Step, now: TimeNs) -> None:
+def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
     """Record outages for overdue runs until the step (the next commit) is full. The next check finds the rest."""
-    board = alerts.board
-    if now < alerts.overdue_at:
+    scheduler = alerts.scheduler
+    if now < alerts.next_overdue_check:
         return
-    alerts.overdue_at = now + INTERVAL
-    paused = board.paused
-    for run in _unfinished_runs(board):
+    alerts.next_overdue_check = now + CHECK_INTERVAL_NS
+    paused = scheduler.is_paused
+    for run in _unfinished_runs(scheduler):
         for execution in run.executions.values():
-            job = None if execution.state.final else board.job_of(execution)
-            if job is None or is_silent(board, job.name) or (paused and execution.state is not State.RUNNING):
+            job = None if execution.state.is_final else scheduler.job_of(execution)
+            if job is None or is_shadow_job(scheduler, job.name) or (paused and execution.state is not State.RUNNING):
                 continue
-            state = board.state(job.name)
+            state = scheduler.state(job.name)
             overdue = _find_problem(alerts, job, state, execution, now)
             if overdue is None:
                 continue
-            node = "" if execution.reported or execution.node in board.spools else execution.node
-            if _is_recorded(board, job.name, overdue[0], node, by_hand=run.by_hand):
+            node = "" if execution.reported or execution.node in scheduler.spools else execution.node
+            if _is_recorded(scheduler, job.name, overdue[0], node, by_hand=run.is_user_triggered):
                 _block_dependents_again(alerts, step, job, execution)
                 continue
-            if not step.room(1):
+            if not step.has_room(1):
                 return
             problem, detail = overdue
             if execution.reason == Reason.NO_TARGET:
-                node = away_node(board, state, job)
+                node = find_absent_node(scheduler, state, job)
             where = [execution.node] if execution.node else []
             since = run.group if execution.trigger is Trigger.BACKFILL else execution.fire
-            state = failing(
+            state = record_problem(
                 alerts,
                 state,
                 job.name,
@@ -67,85 +68,91 @@ def find_overdue(alerts: Alerts, step: Step, now: TimeNs) -> None:
                 node=node,
                 detail=detail,
                 where=where,
-                by_hand=run.by_hand,
+                by_hand=run.is_user_triggered,
             )
-            step.set_state(board.states, job.name, state)
+            step.set_state(scheduler.states, job.name, state)
 
 
-def _is_recorded(board: Board, name: str, problem: Problem, node: str = "", *, by_hand: bool = False) -> bool:
+def _is_recorded(
+    scheduler: SchedulerState, name: str, problem: OutageKind, node: str = "", *, by_hand: bool = False
+) -> bool:
     """Return whether the job's outage already covers the problem. If the job or a dependent may count failures in a
     row, the outage must also be marked as overdue, because a run that hangs or waits never adds to that count."""
-    job, outage = board.known_job(name), board.state(name).outage
-    if job is None or outage is None or (outage.by_hand and not by_hand) or not covers(outage, problem, node):
+    job, outage = scheduler.known_job(name), scheduler.state(name).outage
+    if job is None or outage is None or (outage.by_hand and not by_hand) or not is_covered(outage, problem, node):
         return False
-    return outage.overdue or (job.notify.failures == 1 and name not in board.dependents)
+    return outage.overdue or (job.notify.min_failures == 1 and name not in scheduler.dependents)
 
 
-def _block_dependents_again(alerts: Alerts, step: Step, job: Job, execution: Execution) -> None:
+def _block_dependents_again(alerts: AlertState, step: Step, job: Job, execution: Execution) -> None:
     """Update the outage's `noticed` time if the execution has become overdue since then. Dependent jobs that have run
     in between then count as blocked again."""
-    board = alerts.board
-    state = board.state(job.name)
-    if job.name not in board.dependents or state.outage is None or not step.room(1):
+    scheduler = alerts.scheduler
+    state = scheduler.state(job.name)
+    if job.name not in scheduler.dependents or state.outage is None or not step.has_room(1):
         return
     if _find_problem(alerts, job, state, execution, state.outage.noticed) is None:
-        step.set_state(board.states, job.name, replace(state, outage=replace(state.outage, noticed=board.now)))
-        alerts.agenda.add((job.name,), board.now)
+        step.set_state(scheduler.states, job.name, replace(state, outage=replace(state.outage, noticed=scheduler.now)))
+        alerts.pending.add((job.name,), scheduler.now)
 
 
-def _unfinished_runs(board: Board) -> Iterator[Run]:
+def _unfinished_runs(scheduler: SchedulerState) -> Iterator[Run]:
     """Yield the unfinished runs. Thousands may be queued, so skip a job's queued runs once its outage covers their
     delay, unless the job has dependents."""
-    for name, groups in board.runs.in_flight.items():
-        yield from (board.runs[name, group] for group in groups)
-    for name, groups in board.queue.by_job.items():
+    for name, groups in scheduler.runs.in_flight.items():
+        yield from (scheduler.runs[name, group] for group in groups)
+    for name, groups in scheduler.queue.by_job.items():
         for group in groups:
-            if name not in board.dependents and _is_recorded(board, name, Problem.LATE):
+            if name not in scheduler.dependents and _is_recorded(scheduler, name, OutageKind.LATE):
                 break
-            yield board.runs[name, group]
+            yield scheduler.runs[name, group]
 
 
 def _find_problem(
-    alerts: Alerts, job: Job, state: JobState, execution: Execution, now: TimeNs
-) -> tuple[Problem, str] | None:
+    alerts: AlertState, job: Job, state: JobState, execution: Execution, now: TimeNs
+) -> tuple[OutageKind, str] | None:
     """Return the problem of an unfinished execution with a description, or None if it is not overdue."""
     if execution.state is State.RUNNING and execution.started is not None:
-        if not _is_too_long(alerts.board, job, state, execution.group, execution.started, now):
+        if not _is_too_long(alerts.scheduler, job, state, execution.group, execution.started, now):
             return None
         took = now - execution.started
         usual = f"expected are at most {format_duration(job.expected)}"
         if not job.expected:
-            earlier = f"earlier runs took at most {whole_seconds(state.longest)}"
+            earlier = f"earlier runs took at most {format_whole_seconds(state.longest)}"
             usual = earlier if state.longest else "no earlier run has succeeded"
-        return Problem.LONG, f"it has been running for {whole_seconds(took)}; {usual}"
+        return OutageKind.LONG, f"it has been running for {format_whole_seconds(took)}; {usual}"
     if execution.trigger not in _AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     late = now - execution.fire
-    may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED
+    may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
     if late <= job.grace or (may_queue and not alerts.is_urgent(job)):
         return None
     why = f": {execution.error}" if execution.error else ""
-    return Problem.LATE, f"it should have started {whole_seconds(late)} ago{why}"
+    return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"
 
 
-def _is_too_long(board: Board, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs) -> bool:
+def _is_too_long(
+    scheduler: SchedulerState, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs
+) -> bool:
     took = now - started
     if job.expected:
         return took > job.expected
-    if job.external and took > DAY:
+    if job.is_external and took > DAY:
         return False  # by then, an external run counts as lost
-    if state.longest and state.figures.observed >= KNOWN:
+    if state.longest and state.figures.observed >= DURATION_SAMPLE_SIZE:
         return took > max(2 * state.longest, _MIN_DURATION_LIMIT_NS)
-    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(board, job, state, group, started, now)
+    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(scheduler, job, state, group, started, now)
 
 
-def _was_due_again(board: Board, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs) -> bool:
+def _was_due_again(
+    scheduler: SchedulerState, job: Job, state: JobState, group: int, started: TimeNs, now: TimeNs
+) -> bool:
     """Return whether the job was due again since a run began. This exempts services that are started only once."""
     if state.status_group > group:
         return True
     if job.dependency is not None:
-        ends = [last_of(board.state(name)) for name in job.dependency.names]
+        ends = [last_finished_execution(scheduler.state(name)) for name in job.dependency.names]
         return any(end is not None and end.finished > max(group, started) for end in ends)
-    schedule = board.schedule(job)
-    fire = None if schedule is None else board.exclusions.next_fire(job, schedule, max(group, started))
+    schedule = scheduler.schedule(job)
+    fire = None if schedule is None else scheduler.exclusions.next_fire(job, schedule, max(group, started))
     return fire is not None and fire <= now

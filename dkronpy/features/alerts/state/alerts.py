@@ -6,24 +6,24 @@ from collections.abc import Mapping
 
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.chains import is_urgent
+from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.state.agenda import Agenda
 from dkronpy.features.alerts.state.outbox import Outbox
+from dkronpy.features.alerts.state.pending import PendingAlerts
 
 
-class Alerts:
+class AlertState:
     """The pending alerts, the notifications and the teams. It is rebuilt whenever the scheduler state is loaded.
     `after` is how long the first failure waits for others, so that they can share a message."""
 
     def __init__(
         self,
-        board: Board,
+        scheduler: SchedulerState,
         outbox: Outbox,
         *,
         roles: Mapping[str, Role],
@@ -31,21 +31,21 @@ class Alerts:
         silences: Mapping[str, Silence],
         after: DurationNs,
     ) -> None:
-        self.board = board
+        self.scheduler = scheduler
         self.outbox = outbox
         # The cursor stores the id of the last notification batch. A leader of a release without notifications drops it.
-        notified = board.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
-        self.agenda = Agenda(alarms, silences, notified=notified, after=after)
-        self.overdue_at: TimeNs = 0
+        notified = scheduler.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
+        self.pending = PendingAlerts(alarms, silences, notified=notified, after=after)
+        self.next_overdue_check: TimeNs = 0
         self._roles = dict(roles)
         self._teams = Teams(self._roles.values())
-        outbox.give_up_deleted(board.now)
-        self.agenda.load(board.states, board.now)
+        outbox.give_up_deleted(scheduler.now)
+        self.pending.load(scheduler.states, scheduler.now)
 
     def set_channel(self, name: str, channel: Channel | None) -> None:
         """Apply a changed channel. None means that the channel was deleted."""
-        self.outbox.set_channel(name, channel, self.board.now)
-        self.agenda.channels_changed(self.board.now)
+        self.outbox.set_channel(name, channel, self.scheduler.now)
+        self.pending.channels_changed(self.scheduler.now)
 
     def set_role(self, name: str, role: Role | None) -> None:
         """Apply a changed or deleted (None) access role. The roles define which team a job belongs to."""
@@ -56,7 +56,7 @@ class Alerts:
         self._teams = Teams(self._roles.values())
 
     def team_of(self, name: str) -> str:
-        return self._teams.of(name, self.board.known_job(name))
+        return self._teams.team_of(name, self.scheduler.known_job(name))
 
     def is_urgent(self, job: Job) -> bool:
-        return is_urgent(job, self.board.current, self.board.dependents)
+        return is_urgent(job, self.scheduler.current, self.scheduler.dependents)

@@ -12,28 +12,28 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.alert_state import Receiver
-from dkronpy.core.model.job import JobState
-from dkronpy.core.model.outage import OWNER, Occasion, Problem
+from dkronpy.core.model.alert_state import RecipientKey
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import OWNER_CHANNEL, NotificationReason, OutageKind
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.features.alerts.model.notification import Notification, Subject
-from dkronpy.features.alerts.state.recipients import defaults
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.features.alerts.state.recipients import default_channels
 from dkronpy.features.alerts.state.silences import quiet_until
-from dkronpy.features.alerts.state.timing import SPACING
+from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
 
 MAX_SUBJECTS: Final = 100
-MAX_KEPT: Final = 500
-KEPT: Final = 30 * DAY
-FIRST_WAIT: Final = 10 * SECOND
-LONGEST_WAIT: Final = 5 * MINUTE
-LONGEST_URGENT_WAIT: Final = MINUTE
-TRIED_FOR: Final = 3 * DAY
+MAX_KEPT_NOTIFICATIONS: Final = 500
+RETENTION_NS: Final = 30 * DAY
+FIRST_RETRY_DELAY_NS: Final = 10 * SECOND
+MAX_RETRY_DELAY_NS: Final = 5 * MINUTE
+MAX_URGENT_RETRY_DELAY_NS: Final = MINUTE
+RETRY_PERIOD_NS: Final = 3 * DAY
 """A notification is given up when the delays between its attempts add up to this time."""
 _SEND_MARGIN_NS: Final = 3 * SECOND
 """A notification that is due this soon is not changed, because it may be sent before the change is committed."""
 _OWNER_CHANNEL_DEFAULTS: Final = Channel()
-LastWords = dict[Receiver, tuple[Notification, Subject]]
+LastMessages = dict[RecipientKey, tuple[Notification, NotificationSubject]]
 
 
 class _CauseKey(NamedTuple):
@@ -44,7 +44,7 @@ class _CauseKey(NamedTuple):
     is_recovery: bool
 
 
-class Delivery(msgspec.Struct, frozen=True):
+class DeliveryResult(msgspec.Struct, frozen=True):
     """The result of an attempt to send a notification. An empty `error` means success."""
 
     id: str
@@ -61,13 +61,13 @@ class Outbox:
         self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, TimeNs]
     ) -> None:
         self.channels = dict(channels)
-        self.changed = dict(changed)
+        self.channel_edit_times = dict(changed)
         self.notifications = {id: notifications[id] for id in sorted(notifications)}
         """The notifications by id, oldest first."""
         self.unwritten: dict[str, None] = {}
         """The ids of the new, changed or deleted notifications that remain to be committed, as an ordered set."""
-        self.deliveries: deque[Delivery] = deque()
-        self.forwarded = [one.name for old in notifications.values() for one in old.subjects if one.instead_of]
+        self.deliveries: deque[DeliveryResult] = deque()
+        self.forwarded_jobs = [one.name for old in notifications.values() for one in old.subjects if one.instead_of]
         """The jobs whose messages went to default channels as a fallback, and that must be evaluated again."""
 
     def channel(self, name: str) -> Channel:
@@ -80,7 +80,7 @@ class Outbox:
             self.channels.pop(name, None)
             self.give_up_deleted(now)
             return
-        self.channels[name], self.changed[name] = channel, now
+        self.channels[name], self.channel_edit_times[name] = channel, now
         for id, notification in self._waiting((name, ""), now):
             if notification.attempts or notification.digest:
                 quiet_end = quiet_until(channel.quiet, now) if notification.digest else 0
@@ -89,26 +89,30 @@ class Outbox:
     def give_up_deleted(self, now: TimeNs) -> None:
         """Give up what was to be sent to channels that no longer exist."""
         for id, notification in list(self.notifications.items()):
-            if not notification.ended and notification.channel != OWNER and notification.channel not in self.channels:
+            if (
+                not notification.ended
+                and notification.channel != OWNER_CHANNEL
+                and notification.channel not in self.channels
+            ):
                 self._put(id, self._forward(replace(notification, ended=now, error="the channel was deleted"), now))
 
-    def may_have_told(self, job: str, since: TimeNs) -> bool:
+    def may_have_notified(self, job: str, since: TimeNs) -> bool:
         """Return whether a message about the job was sent at `since` or later, or still waits. A message shows the
         job's state at the time of sending."""
         recent = (one for one in self.notifications.values() if not 0 < one.ended < since)
         return any(subject.name == job for notification in recent for subject in notification.subjects)
 
-    def last_words(self) -> dict[str, LastWords]:
+    def last_messages(self) -> dict[str, LastMessages]:
         """Return the newest message for each job and receiver, including unsent messages."""
-        newest: dict[str, LastWords] = {}
+        newest: dict[str, LastMessages] = {}
         for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
             receiver = _receiver(notification)
             for subject in notification.subjects:
-                if subject.outage.of_job and subject.trend is None:
+                if subject.outage.concerns_job and subject.trend is None:
                     newest.setdefault(subject.name, {})[receiver] = notification, subject
         return newest
 
-    def delays(self, receiver: Receiver, key: str, now: TimeNs) -> bool:
+    def is_delayed(self, receiver: RecipientKey, key: str, now: TimeNs) -> bool:
         """Return whether a message about the job or alarm `key` waits because it was not urgent."""
         return any(one.key == key and not one.urgent for _, old in self._waiting(receiver, now) for one in old.subjects)
 
@@ -119,17 +123,17 @@ class Outbox:
             self.notifications[id] = notification
         self.unwritten[id] = None
 
-    def _addressed_to(self, receiver: Receiver) -> list[tuple[str, Notification]]:
+    def _addressed_to(self, receiver: RecipientKey) -> list[tuple[str, Notification]]:
         return [(id, one) for id, one in self.notifications.items() if _receiver(one) == receiver]
 
-    def _waiting(self, receiver: Receiver, now: TimeNs) -> list[tuple[str, Notification]]:
+    def _waiting(self, receiver: RecipientKey, now: TimeNs) -> list[tuple[str, Notification]]:
         """Return the receiver's unsent notifications that can still be changed safely."""
         soon = now + _SEND_MARGIN_NS
         return [(id, one) for id, one in self._addressed_to(receiver) if not one.ended and one.not_before > soon]
 
     # ---- adding
 
-    def add(self, receiver: Receiver, subjects: Iterable[Subject], now: TimeNs) -> None:
+    def add(self, receiver: RecipientKey, subjects: Iterable[NotificationSubject], now: TimeNs) -> None:
         """Queue subjects for a receiver, in separate notifications for each team. The new subjects replace waiting
         subjects about the same job or alarm."""
         newest = {_topic(subject): subject for subject in subjects}
@@ -138,24 +142,26 @@ class Outbox:
                 if (topic := _topic(old)) in newest:
                     newest[topic] = _supersede(old, newest[topic])
             self._withdraw(id, newest)
-        by_team: dict[str, list[Subject]] = {}
+        by_team: dict[str, list[NotificationSubject]] = {}
         for subject in newest.values():
             by_team.setdefault(subject.team, []).append(subject)
         for team, team_subjects in by_team.items():
             self._add_for_team(receiver, team, team_subjects, now)
 
-    def _add_for_team(self, receiver: Receiver, team: str, subjects: Sequence[Subject], now: TimeNs) -> None:
+    def _add_for_team(
+        self, receiver: RecipientKey, team: str, subjects: Sequence[NotificationSubject], now: TimeNs
+    ) -> None:
         """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
         recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
         quiet_end, recent = quiet_until(channel.quiet, now), self._recent_by_owner(receiver, team, now)
-        by_time: dict[TimeNs, list[Subject]] = {}
+        by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now)
         limited: set[TimeNs] = set()
         for subject in subjects:
             times = recent.get(subject.owner, ()) if _is_rate_limited(subject) else ()
             limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
-            at_once = subject.urgent or (channel.keeps_incidents and subject.calms)
+            at_once = subject.urgent or (channel.keeps_incidents and subject.is_ended_or_acknowledged)
             time = max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
             by_time.setdefault(0 if at_once else time, []).append(subject)
             limited.add(limited_until)
@@ -176,7 +182,7 @@ class Outbox:
         if len(remaining) < len(notification.subjects) and (remaining or not notification.more):
             self._put(id, replace(notification, subjects=remaining) if remaining else None)
 
-    def _recent_by_owner(self, receiver: Receiver, team: str, now: TimeNs) -> dict[str, list[TimeNs]]:
+    def _recent_by_owner(self, receiver: RecipientKey, team: str, now: TimeNs) -> dict[str, list[TimeNs]]:
         """Return, by job owner, the creation times of the team's notifications that count towards the hourly limit."""
         recent: dict[str, list[TimeNs]] = {}
         for _, notification in self._addressed_to(receiver):
@@ -185,7 +191,7 @@ class Outbox:
                     recent.setdefault(owner, []).append(notification.made)
         return recent
 
-    def _grouping_deadlines(self, receiver: Receiver, team: str, now: TimeNs) -> dict[_CauseKey | None, TimeNs]:
+    def _grouping_deadlines(self, receiver: RecipientKey, team: str, now: TimeNs) -> dict[_CauseKey | None, TimeNs]:
         """Return until when further messages are collected, for each cause that was recently sent to the receiver."""
         times: dict[_CauseKey | None, TimeNs] = {}
         for _, notification in self._addressed_to(receiver):
@@ -195,11 +201,11 @@ class Outbox:
                 sent = notification.ended
             if sent + HOUR > now and notification.team == team:
                 for cause in filter(None, map(_cause_key, notification.subjects)):
-                    times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else SPACING))
+                    times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else MESSAGE_SPACING_NS))
         return {cause: time for cause, time in times.items() if time > now}
 
     def _find_joinable(
-        self, receiver: Receiver, team: str, owners: Container[str], time: TimeNs, now: TimeNs
+        self, receiver: RecipientKey, team: str, owners: Container[str], time: TimeNs, now: TimeNs
     ) -> tuple[str, Notification] | None:
         """Return a waiting notification of the team to which subjects can be added. It either waits until about `time`,
         or is about one of the `owners`, who have reached the hourly limit."""
@@ -209,12 +215,12 @@ class Outbox:
                 return id, old
         return None
 
-    def _add_subjects(self, id: str, notification: Notification, subjects: Sequence[Subject]) -> None:
+    def _add_subjects(self, id: str, notification: Notification, subjects: Sequence[NotificationSubject]) -> None:
         """Add subjects to a notification, which is new if `id` is empty. Subjects beyond the limit are only counted,
         except for paging services, which need every subject and get further notifications."""
         listed = (*notification.subjects, *subjects)
         if len(listed) > MAX_SUBJECTS:
-            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.of_job, _severity_key(subject))))
+            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.concerns_job, _severity_key(subject))))
         pages = [listed[start : start + MAX_SUBJECTS] for start in range(0, len(listed), MAX_SUBJECTS)]
         if not self.channel(notification.channel).keeps_incidents:
             notification, pages = replace(notification, more=notification.more + len(listed) - len(pages[0])), pages[:1]
@@ -227,7 +233,7 @@ class Outbox:
         """Return an id that sorts after all others."""
         return str(max(made, int(next(reversed(self.notifications), 0)) + 1))
 
-    def forget_old(self, now: TimeNs) -> None:
+    def prune(self, now: TimeNs) -> None:
         """Delete expired notifications that were sent or given up. If too many remain, delete the oldest notifications
         of the team that has the most."""
         counts, newer_count = Counter[str](), dict[str, int]()
@@ -236,24 +242,24 @@ class Outbox:
                 newer_count[id] = counts[notification.team]
                 counts[notification.team] += 1
         for index, id in enumerate(sorted(newer_count, key=newer_count.__getitem__)):
-            if index >= MAX_KEPT or self.notifications[id].made < now - KEPT:
+            if index >= MAX_KEPT_NOTIFICATIONS or self.notifications[id].made < now - RETENTION_NS:
                 self._put(id, None)
 
     # ---- results
 
-    def record(self, delivery: Delivery, now: TimeNs) -> None:
+    def record_delivery(self, delivery: DeliveryResult, now: TimeNs) -> None:
         """Record the result of an attempt, and schedule a retry if it failed."""
         id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
         new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)
-        max_delay = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
+        max_delay = MAX_URGENT_RETRY_DELAY_NS if any(subject.urgent for subject in old.subjects) else MAX_RETRY_DELAY_NS
         if delivery.error and (delivery.rejected or old.attempts):
             new = self._forward(new, now)
-        if delivery.error and not delivery.rejected and new.attempts * max_delay < TRIED_FOR:
+        if delivery.error and not delivery.rejected and new.attempts * max_delay < RETRY_PERIOD_NS:
             # The delay doubles with each attempt. It is derived from the stored count, so it survives a change of
             # leader.
-            self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), max_delay)))
+            self._put(id, replace(new, not_before=at + min(FIRST_RETRY_DELAY_NS << min(old.attempts, 20), max_delay)))
             return
         self._put(id, replace(new, ended=at))
         if delivery.error:
@@ -286,18 +292,20 @@ class Outbox:
         subjects = [
             replace(subject, instead_of=failed.channel, undelivered=failed.error)
             for subject in failed.subjects
-            if subject.outage.of_job and not _is_good_news(subject) and not subject.instead_of
+            if subject.outage.concerns_job and not _is_good_news(subject) and not subject.instead_of
         ]
-        names = [name for name in defaults(self.channels) if name not in (failed.channel, *failed.offered_to)]
+        names = [name for name in default_channels(self.channels) if name not in (failed.channel, *failed.offered_to)]
         for name in names:
             new = self._unknown_to(name, subjects, failed.made)
             self.add((name, ""), new, now)
-            self.forwarded += [subject.name for subject in new]
+            self.forwarded_jobs += [subject.name for subject in new]
             if new and failed.more:
                 self._count_unlisted(name, failed)
         return replace(failed, offered_to=(*failed.offered_to, *names))
 
-    def _unknown_to(self, channel: str, subjects: Sequence[Subject], since: TimeNs) -> list[Subject]:
+    def _unknown_to(
+        self, channel: str, subjects: Sequence[NotificationSubject], since: TimeNs
+    ) -> list[NotificationSubject]:
         """Return the subjects that suit a channel, except any that it has received since `since` or is about to."""
         known: dict[tuple[str, bool], int] = {}
         for _, other in self._addressed_to((channel, "")):
@@ -315,50 +323,50 @@ class Outbox:
                 return
 
 
-def _is_good_news(subject: Subject) -> bool:
+def _is_good_news(subject: NotificationSubject) -> bool:
     """Return whether the subject only resolves or acknowledges an outage that the receiver knows of."""
-    return subject.is_recovery or subject.occasion in (Occasion.TAKEN, Occasion.CLOSED)
+    return subject.is_recovery or subject.occasion in (NotificationReason.TAKEN, NotificationReason.CLOSED)
 
 
-def _cause_key(subject: Subject) -> _CauseKey | None:
+def _cause_key(subject: NotificationSubject) -> _CauseKey | None:
     """Return the subject's common cause, or None. A forwarded subject has none, because it has waited long enough."""
     outage = subject.outage
     cause = outage.node or outage.cause
-    grouped = cause and outage.of_job and subject.occasion is Occasion.NEWS and not subject.instead_of
+    grouped = cause and outage.concerns_job and subject.occasion is NotificationReason.NEWS and not subject.instead_of
     return _CauseKey(cause, _is_good_news(subject)) if grouped else None
 
 
-def _receiver(notification: Notification) -> Receiver:
+def _receiver(notification: Notification) -> RecipientKey:
     return notification.channel, notification.address
 
 
-def _topic(subject: Subject) -> tuple[str, bool]:
+def _topic(subject: NotificationSubject) -> tuple[str, bool]:
     """Return a key such that a newer subject replaces an older subject with the same key."""
     return subject.key, subject.trend is not None
 
 
-def _is_rate_limited(subject: Subject) -> bool:
-    return subject.outage.of_job and not subject.urgent
+def _is_rate_limited(subject: NotificationSubject) -> bool:
+    return subject.outage.concerns_job and not subject.urgent
 
 
-def _supersede(old: Subject, new: Subject) -> Subject:
+def _supersede(old: NotificationSubject, new: NotificationSubject) -> NotificationSubject:
     """Adjust the subject `new` for replacing `old`, which was never sent and which the receiver doesn't know."""
-    if old.ended or old.anew or old.occasion is Occasion.RETURNED:
+    if old.ended or old.anew or old.occasion is NotificationReason.RETURNED:
         new = replace(new, anew=True)
     if old.ended or not old.occasion.is_first:
         return new
     if new.ended:
         return replace(new, outage=replace(new.outage, recovery_due=0))
-    return new if new.occasion is Occasion.TAKEN else replace(new, occasion=old.occasion, by="")
+    return new if new.occasion is NotificationReason.TAKEN else replace(new, occasion=old.occasion, by="")
 
 
 # ---- The order of sending.
 
 
-def in_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
+def due_in_send_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
     """Yield the due notifications, most severe first. None overtakes an older notification about the same job."""
     due: list[tuple[str, Notification]] = []
-    earlier: set[tuple[Receiver, tuple[str, bool]]] = set()
+    earlier: set[tuple[RecipientKey, tuple[str, bool]]] = set()
     for id, notification in sorted(unsent.items()):
         if notification.not_before <= now:
             topics = {(_receiver(notification), _topic(subject)) for subject in notification.subjects}
@@ -368,14 +376,14 @@ def in_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[
     yield from sorted(due, key=lambda entry: min(map(_severity_key, entry[1].subjects)))
 
 
-def _severity_key(subject: Subject) -> tuple[bool, ...]:
+def _severity_key(subject: NotificationSubject) -> tuple[bool, ...]:
     """Return a sort key that puts the most severe subject first."""
     problem = subject.outage.problem
     return (
         subject.ended > 0,
         not subject.urgent,
-        problem is not Problem.FAULT,
+        problem is not OutageKind.FAULT,
         not subject.occasion.is_first,
         subject.flapping is not None,
-        problem not in (Problem.FAILED, Problem.MISSED),
+        problem not in (OutageKind.FAILED, OutageKind.MISSED),
     )

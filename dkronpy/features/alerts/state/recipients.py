@@ -5,47 +5,53 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 
-from dkronpy.core.model.alert_state import Receiver
+from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import is_named
-from dkronpy.core.model.outage import OWNER, Urgency
-from dkronpy.features.alerts.model.channel import Channel, Receives, Rule
+from dkronpy.core.model.names import matches_any_pattern
+from dkronpy.core.model.outage import OWNER_CHANNEL, Urgency
+from dkronpy.features.alerts.model.channel import Channel, Receives, RoutingRule
 
 
-def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
+def job_recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
     """Return the channels that the job names, or else the channels with a matching rule, or else the default channels.
     Add the channels whose `receives` covers the job. An empty `notify.to` turns all of them off."""
     if job.notify.to is None:
-        matching = [name for name, channel in channels.items() if any(selects(rule, job) for rule in channel.rules)]
-        own = matching or defaults(channels)
+        matching = [
+            name for name, channel in channels.items() if any(rule_matches(rule, job) for rule in channel.rules)
+        ]
+        own = matching or default_channels(channels)
     elif job.notify.to:
-        own = reachable(job, job.notify.to, channels)
+        own = resolve_channels(job, job.notify.to, channels)
     else:
         return []
     urgent = job.notify.level is Urgency.URGENT
     return own + [name for name, channel in channels.items() if name not in own and _receives(channel, urgent=urgent)]
 
 
-def reachable(job: Job, names: Sequence[str], channels: Mapping[str, Channel]) -> list[str]:
+def resolve_channels(job: Job, names: Sequence[str], channels: Mapping[str, Channel]) -> list[str]:
     """Return the valid channels among `names`, plus the default channels if any name is invalid."""
-    invalid = missing(job, names, channels)
-    return [*dict.fromkeys([name for name in names if name not in invalid] + (defaults(channels) if invalid else []))]
+    invalid = find_invalid_channels(job, names, channels)
+    return [
+        *dict.fromkeys(
+            [name for name in names if name not in invalid] + (default_channels(channels) if invalid else [])
+        )
+    ]
 
 
-def missing(job: Job, names: Iterable[str], channels: Container[str]) -> dict[str, str]:
+def find_invalid_channels(job: Job, names: Iterable[str], channels: Container[str]) -> dict[str, str]:
     """Return the `names` that lead to no receiver, each with the reason."""
     return {
-        name: "the job has no owner_email" if name == OWNER else f"there is no channel {name}"
+        name: "the job has no owner_email" if name == OWNER_CHANNEL else f"there is no channel {name}"
         for name in names
-        if not (job.owner_email if name == OWNER else name in channels)
+        if not (job.owner_email if name == OWNER_CHANNEL else name in channels)
     }
 
 
-def receiver_of(job: Job, channel: str) -> Receiver:
-    return channel, job.owner_email if channel == OWNER else ""
+def receiver_of(job: Job, channel: str) -> RecipientKey:
+    return channel, job.owner_email if channel == OWNER_CHANNEL else ""
 
 
-def defaults(channels: Mapping[str, Channel]) -> list[str]:
+def default_channels(channels: Mapping[str, Channel]) -> list[str]:
     return [name for name, channel in channels.items() if channel.default]
 
 
@@ -58,10 +64,10 @@ def _receives(channel: Channel, *, urgent: bool) -> bool:
     return channel.receives is Receives.ALL or (urgent and channel.receives is Receives.URGENT)
 
 
-def selects(rule: Rule, job: Job) -> bool:
+def rule_matches(rule: RoutingRule, job: Job) -> bool:
     """Return whether every condition of the rule holds for the job. A rule without conditions selects every job."""
     return (
-        (not rule.jobs or is_named(job.name, rule.jobs))
+        (not rule.jobs or matches_any_pattern(job.name, rule.jobs))
         and rule.tags.items() <= job.tags.items()
         and rule.metadata.items() <= job.metadata.items()
         and (not rule.groups or not set(rule.groups).isdisjoint(job.concurrency_groups))

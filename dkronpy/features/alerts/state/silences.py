@@ -6,10 +6,10 @@ import functools
 from collections.abc import Iterable, Mapping, Sequence
 
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.names import is_named
+from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.spans import Spans
+from dkronpy.core.schedule.spans import TimeSpans
 from dkronpy.core.schedule.zones import Zone, default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
@@ -50,10 +50,12 @@ class SilenceIndex:
     def candidates(self, name: str) -> dict[str, Silence]:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
         own = self._by_job.get(name, {})
-        return own | self._general if self._general and is_named(name, self._patterns) else own
+        return own | self._general if self._general and matches_any_pattern(name, self._patterns) else own
 
 
-def silencing(silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: TimeNs) -> Silence | None:
+def find_active_silence(
+    silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: TimeNs
+) -> Silence | None:
     """Return a silence that holds back a message about this job, these nodes and this channel now."""
     return next(
         (one for one in silences if one.covers(job, nodes, channel) and silent_until(one, now) is not None), None
@@ -62,18 +64,20 @@ def silencing(silences: Iterable[Silence], job: str, nodes: Sequence[str], chann
 
 def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:
     """Return when the current quiet time ends; 0 if there is none now."""
-    return max((until for span in _spans(times, default_zone()) if (until := span.until(now)) is not None), default=0)
+    return max(
+        (until for span in _spans(times, default_zone()) if (until := span.covered_until(now)) is not None), default=0
+    )
 
 
 def next_quiet(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs | None:
     """Return when the next quiet time begins; None if none does."""
     return min(
-        (start for span in _spans(times, default_zone()) if (start := span.change(now)) is not None), default=None
+        (start for span in _spans(times, default_zone()) if (start := span.next_change(now)) is not None), default=None
     )
 
 
 @functools.lru_cache(maxsize=1024)
-def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[Spans, ...]:
+def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[TimeSpans, ...]:
     """Return the periods of the quiet times. The default zone is only an argument so that it is part of the cache
     key."""
     try:

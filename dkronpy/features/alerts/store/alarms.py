@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import ALARMS, GROWTH
 from dkronpy.features.alerts.model.notification import Alarm
-from dkronpy.features.alerts.model.untagged import Growth
+from dkronpy.features.alerts.model.untagged import SingleNodeJobs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import Writer
 
@@ -21,8 +21,8 @@ def open_alarms(mirror: Mirror) -> dict[str, Alarm]:
     return dict(sorted(alarms.items(), key=lambda item: item[1].since))
 
 
-class Alarms(Writer):
-    async def begin(self, name: str, alarm: Alarm) -> None:
+class AlarmWriter(Writer):
+    async def raise_alarm(self, name: str, alarm: Alarm) -> None:
         """Store an alarm, unless an open alarm with this name already exists."""
         await self._update(ALARMS, name, lambda old: alarm if old is None or old.ended else old)
 
@@ -30,7 +30,7 @@ class Alarms(Writer):
         """Make the server `by` responsible for ending the alarm, because the server that raised it is gone."""
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
 
-    async def reword(self, name: str, text: str) -> None:
+    async def update_text(self, name: str, text: str) -> None:
         """Bring the text of an alarm up to date. Nobody is notified of that."""
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, text=text))
 
@@ -43,23 +43,23 @@ class Alarms(Writer):
         """Change an alarm that is open."""
         await self._update(ALARMS, name, lambda old: old if old is None or old.ended else change(old))
 
-    async def note_alone(self, created: TimeNs) -> None:
+    async def record_single_node_jobs(self, created: TimeNs) -> None:
         """Record that the jobs created up to this time have been in a cluster of one node."""
 
-        def make(old: Growth | None) -> Growth:
-            return Growth(created) if old is None else Growth(max(old.alone, created), old.accepted)
+        def make(old: SingleNodeJobs | None) -> SingleNodeJobs:
+            return SingleNodeJobs(created) if old is None else SingleNodeJobs(max(old.alone, created), old.accepted)
 
         await self._update(GROWTH, None, make)
 
     async def accept_untagged(self, created: TimeNs, *, by: str) -> None:
         """Record that the untagged jobs created up to this time are meant to run on every node, and need no alarm."""
 
-        def make(old: Growth | None) -> Growth:
-            return Growth(0, created) if old is None else Growth(old.alone, max(old.accepted, created))
+        def make(old: SingleNodeJobs | None) -> SingleNodeJobs:
+            return SingleNodeJobs(0, created) if old is None else SingleNodeJobs(old.alone, max(old.accepted, created))
 
         await self._update(
             GROWTH,
             None,
             make,
-            lambda _, __: self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
+            lambda _, __: self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
         )

@@ -12,34 +12,34 @@ from urllib.parse import quote
 from msgspec.structs import replace
 from pydantic import TypeAdapter, ValidationError
 
-from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
-from dkronpy.core.model.auth.credentials import TakeLink
-from dkronpy.core.model.job import JobState
-from dkronpy.core.model.outage import OWNER
-from dkronpy.core.model.records import Deed
+from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEvent, ObjectKind
+from dkronpy.core.model.auth.credentials import AcknowledgeLink
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.planner.teams import Teams
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, channels_of, jobs_of
-from dkronpy.features.alerts.model.silence import Silence, SilenceSpec, TakeSpec
+from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, required_channels, required_jobs
+from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import SilenceIndex, is_over, next_window, silent_until
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound, Links
-from dkronpy.storage.catalog.writing import JobError, JobNotFound, NotBroken, Writer, guard
+from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError, LinkWriter
+from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotBrokenError, Writer, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Which jobs are failing, and which are silenced.
 
 
-def trouble_since(state: JobState) -> TimeNs | None:
+def failing_since(state: JobState) -> TimeNs | None:
     """Return since when a job flaps or is broken; None if it does neither."""
-    times = [state.flapping.since] if state.flapping is not None and state.flaps else []
+    times = [state.flapping.since] if state.flapping is not None and state.is_flapping else []
     if state.outage is not None and not state.outage.ended:
         times.append(state.outage.since)
     return min(times, default=None)
@@ -66,7 +66,7 @@ class ActiveSilences:
         self.until = min(filter(None, changes), default=None)
         """When one of the silences begins or ends next."""
 
-    def of(self, job: str, state: JobState) -> str:
+    def covering_id(self, job: str, state: JobState) -> str:
         """Return the id of a silence that covers a job, preferably an acknowledgement; "" if none does."""
         if not (candidates := self._index.candidates(job)):  # true for most jobs
             return ""
@@ -74,21 +74,21 @@ class ActiveSilences:
         nodes = () if outage is None or outage.ended else outage.where
         return next((id for id, silence in candidates.items() if silence.covers(job, nodes, "")), "")
 
-    def taker(self, job: str) -> Silence | None:
+    def acknowledgement(self, job: str) -> Silence | None:
         """Return the silence with which a user has acknowledged the job's failure."""
         return next((silence for silence in self._index.candidates(job).values() if silence.taken), None)
 
 
 # ---- Creating and ending silences.
 
-MAX_SILENCES: Final = 1000
-MAX_OF_JOB: Final = 20
-LINK_DAYS: Final = 7
+MAX_TEAM_SILENCES: Final = 1000
+MAX_JOB_SILENCES: Final = 20
+LINK_VALID_DAYS: Final = 7
 """For at least how many days the link in a message works."""
 
 
-class Silences(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], links: Links) -> None:
+class SilenceWriter(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], links: LinkWriter) -> None:
         super().__init__(store, mirror, now)
         self._links = links
 
@@ -110,24 +110,24 @@ class Silences(Writer):
         didn't exist. Raises SpecError, and JobError if there are too many."""
 
         def make(now: TimeNs) -> Silence:
-            silence = spec.silence(now, by, self._mirror.outages)
+            silence = spec.to_silence(now, by, self._mirror.outages)
             if errors := [*self._unknown_name_errors(silence, sees, sees_channel), *_time_errors(silence, now)]:
                 raise SpecError(errors)
             return silence
 
         return await self._add(make, by)
 
-    async def take(self, job: str, spec: TakeSpec, *, by: str) -> tuple[str, Silence]:
+    async def acknowledge(self, job: str, spec: AcknowledgeSpec, *, by: str) -> tuple[str, Silence]:
         """Acknowledge a job's failure, replacing any earlier acknowledgement. Raises a JobError if the job does not
         exist or is not broken, or if there are too many silences."""
 
         def make(now: TimeNs) -> Silence:
             if job not in self._mirror.jobs:
-                raise JobNotFound(job)
-            if trouble_since(state_of(self._mirror, job)) is None:
-                raise NotBroken("", f"job {job!r} is not broken: to hear nothing of its next failure, silence it")
+                raise JobNotFoundError(job)
+            if failing_since(state_of(self._mirror, job)) is None:
+                raise NotBrokenError("", f"job {job!r} is not broken: to hear nothing of its next failure, silence it")
             taken = (old for old in silences_of(self._mirror, job).values() if old.taken and not is_over(old, now))
-            return spec.silence(job, now, by, next((old.reason for old in taken), ""))
+            return spec.to_silence(job, now, by, next((old.reason for old in taken), ""))
 
         return await self._add(make, by)
 
@@ -136,7 +136,9 @@ class Silences(Writer):
 
         def audit(old: Silence | None, _: None) -> Put:
             assert old is not None, "only a change is audited"
-            return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summarize(old), old={"id": id})
+            return self._audit(
+                by, AuditAction.DELETED, ObjectKind.SILENCE, old.job, detail=_summarize(old), old={"id": id}
+            )
 
         old, _ = await self._update(SILENCES, id, lambda _: None, audit)
         return old
@@ -146,28 +148,33 @@ class Silences(Writer):
         so it conflicts with a concurrent deletion of the job and with a concurrent acknowledgement."""
         keys, mirror = self._keys, self._mirror
         while True:
-            guards = [await self._lineage()]
+            guards = [await self._guard_dependencies()]
             silence = make(self._now())
             job, id = silence.job, secrets.token_hex(4)
             of_job = silences_of(mirror, job) if job else {}
             replaced = [other for other, old in of_job.items() if old.taken and silence.taken]
-            if self._count_team_silences(silence) - len(replaced) >= MAX_SILENCES:
-                raise JobError("", f"there are {MAX_SILENCES} silences already: end some, or use patterns such as db-*")
-            if len(of_job) - len(replaced) >= MAX_OF_JOB:
-                raise JobError("jobs", f"job {job!r} has {MAX_OF_JOB} silences already: end some")
+            if self._count_team_silences(silence) - len(replaced) >= MAX_TEAM_SILENCES:
+                raise JobError(
+                    "", f"there are {MAX_TEAM_SILENCES} silences already: end some, or use patterns such as db-*"
+                )
+            if len(of_job) - len(replaced) >= MAX_JOB_SILENCES:
+                raise JobError("jobs", f"job {job!r} has {MAX_JOB_SILENCES} silences already: end some")
             guards.append(Guard(keys.of(SILENCES)(id), 0))
             # One of its jobs and one of its channels must still exist, or nothing would delete the silence with them.
-            guards += [guard(keys.job(name), mirror.jobs[name]) for name in jobs_of(silence)[:1]]
-            guards += [guard(keys.of(CHANNELS)(name), mirror.get(CHANNELS, name)) for name in channels_of(silence)[:1]]
-            action = Action.ACKNOWLEDGED if silence.taken else Action.CREATED
+            guards += [guard_unchanged(keys.job(name), mirror.jobs[name]) for name in required_jobs(silence)[:1]]
+            guards += [
+                guard_unchanged(keys.of(CHANNELS)(name), mirror.get(CHANNELS, name))
+                for name in required_channels(silence)[:1]
+            ]
+            action = AuditAction.ACKNOWLEDGED if silence.taken else AuditAction.CREATED
             detail = _describe_authors(silence, by) + _summarize(silence)
             operations: list[Operation] = [
                 Put(keys.of(SILENCES)(id), encode(silence)),
                 *(Delete(keys.of(SILENCES)(other)) for other in replaced),
-                Put(keys.lineage, f"{silence.since} {job}".encode()),
+                Put(keys.dependency_marker, f"{silence.since} {job}".encode()),
                 self._audit(by, action, ObjectKind.SILENCE, job, detail=detail, new=_audit_values(id, silence)),
             ]
-            if await self._commit(guards, operations, Deed(job, id)) is not None:
+            if await self._commit(guards, operations, IdempotentRequest(job, id)) is not None:
                 return id, silence
 
     def _count_team_silences(self, silence: Silence) -> int:
@@ -177,7 +184,7 @@ class Silences(Writer):
 
         def team_of(one: Silence) -> str:
             stored = mirror.jobs.get(name := next(iter(one.jobs), ""))
-            return teams.of(name, None if stored is None else stored.value)
+            return teams.team_of(name, None if stored is None else stored.value)
 
         return Counter(team_of(stored.value) for stored in mirror.table(SILENCES).values())[team_of(silence)]
 
@@ -189,32 +196,36 @@ class Silences(Writer):
             if "*" not in name and not (name in self._mirror.jobs and sees(name)):
                 yield f"jobs.{index}", f"there is no job {name[:80]!r}: correct the name, or write a pattern with *"
         for index, name in enumerate(silence.channels):
-            if "*" not in name and name != OWNER and not (name in self._mirror.table(CHANNELS) and sees_channel(name)):
+            if (
+                "*" not in name
+                and name != OWNER_CHANNEL
+                and not (name in self._mirror.table(CHANNELS) and sees_channel(name))
+            ):
                 yield f"channels.{index}", f"there is no channel {name[:80]!r}: dkron channel list shows them"
 
     # ---- The links in messages. They are not stored: their signature covers all that they say.
 
-    async def take_path(self, job: str, since: TimeNs, channel: str) -> str:
+    async def acknowledge_path(self, job: str, since: TimeNs, channel: str) -> str:
         """Return the path with which the readers of a channel can acknowledge the failure that began at `since`. The
         path stays the same all day. Raises StoreError."""
         stored = self._mirror.link_secret
-        secret = await self._links.secret() if stored is None else stored.value
-        link = TakeLink(job, since, self._now() // DAY + LINK_DAYS, channel)
-        return f"/take/{quote(job, safe='')}/{quote(link.token(secret), safe='')}"
+        secret = await self._links.ensure_secret() if stored is None else stored.value
+        link = AcknowledgeLink(job, since, self._now() // DAY + LINK_VALID_DAYS, channel)
+        return f"/take/{quote(job, safe='')}/{quote(link.to_token(secret), safe='')}"
 
-    def opened(self, job: str, token: str) -> TakeLink:
+    def verify_link(self, job: str, token: str) -> AcknowledgeLink:
         """Return the link that a token stands for. Raises LinkNotFoundError or LinkExpiredError."""
         secret = self._mirror.link_secret
-        link = None if secret is None else TakeLink.verified(secret.value, job, token)
+        link = None if secret is None else AcknowledgeLink.from_token(secret.value, job, token)
         if link is None:
-            raise LinkNotFound
+            raise LinkNotFoundError
         if self._now() // DAY > link.last_day:
-            raise LinkExpired("", "This link has expired. Use the one in the newest message.")
-        since = trouble_since(state_of(self._mirror, job)) if job in self._mirror.jobs else None
+            raise LinkExpiredError("", "This link has expired. Use the one in the newest message.")
+        since = failing_since(state_of(self._mirror, job)) if job in self._mirror.jobs else None
         if since is None:
-            raise LinkExpired("", "This failure is over.")
+            raise LinkExpiredError("", "This failure is over.")
         if since > link.since:
-            raise LinkExpired("", "This link is for an earlier failure. Use the one in the newest message.")
+            raise LinkExpiredError("", "This link is for an earlier failure. Use the one in the newest message.")
         return link
 
 
@@ -226,7 +237,7 @@ def _time_errors(silence: Silence, now: TimeNs) -> Iterator[tuple[str, str]]:
         yield f"windows{error.field.removeprefix('blackouts')}", str(error)
         return
     if silence.until is not None and silence.until <= now:
-        yield "until", f"has passed: write a time after {rfc3339(now)[:19]}Z"
+        yield "until", f"has passed: write a time after {format_rfc3339(now)[:19]}Z"
     elif is_over(silence, now):
         yield "windows", "none of them lies between now and the end of the silence: correct their times"
 
@@ -243,12 +254,12 @@ def _audit_values(id: str, silence: Silence) -> FieldValues:
         until=silence.until,
         until_success=silence.until_success or None,
         windows=silence.windows,
-        reason=silence.reason[:MAX_DETAIL],
+        reason=silence.reason[:MAX_DETAIL_CHARS],
     )
-    return {**spec.document(), "for": None, "id": id, "by": silence.by}
+    return {**spec.to_document(), "for": None, "id": id, "by": silence.by}
 
 
-def audited_silences(events: Iterable[AuditEntry]) -> dict[str, Silence]:
+def rebuild_silences(events: Iterable[AuditEvent]) -> dict[str, Silence]:
     """Rebuild the silences, by id, from audit events that are sorted oldest first. A silence that was ended or replaced
     gets that time as its `until`. Releases up to 0.3.0 record no values, so their silences are missing."""
     silences: dict[str, Silence] = {}
@@ -256,7 +267,7 @@ def audited_silences(events: Iterable[AuditEntry]) -> dict[str, Silence]:
     reader = TypeAdapter(SilenceSpec)
     for event in events:
         values = {one.field: one.new or one.old for one in event.changes}
-        id, by, taken = values.pop("id", ""), values.pop("by", ""), event.action == Action.ACKNOWLEDGED
+        id, by, taken = values.pop("id", ""), values.pop("by", ""), event.action == AuditAction.ACKNOWLEDGED
         ended = acknowledgements.get(event.name, "") if taken else id
         if (old := silences.get(ended)) is not None:
             silences[ended] = replace(old, until=min(old.until or event.at, event.at))
@@ -264,7 +275,7 @@ def audited_silences(events: Iterable[AuditEntry]) -> dict[str, Silence]:
             acknowledgements[event.name] = id
         if values:
             with suppress(ValidationError, SpecError):  # the values were cut, or a later release wrote them
-                silences[id] = replace(reader.validate_python(values).silence(event.at, by, ()), taken=taken)
+                silences[id] = replace(reader.validate_python(values).to_silence(event.at, by, ()), taken=taken)
     return silences
 
 
@@ -281,7 +292,7 @@ def _summarize(silence: Silence) -> str:
     if silence.windows:
         parts.append("in maintenance windows")
     if silence.until is not None:
-        parts.append(f"until {rfc3339(silence.until)[:19]}Z")
+        parts.append(f"until {format_rfc3339(silence.until)[:19]}Z")
     elif silence.until_success:
         parts.append("until it works again")
     return ": ".join(filter(None, (", ".join(parts), silence.reason)))

@@ -9,64 +9,66 @@ from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.outage import OWNER
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
-from dkronpy.features.alerts.messages.message import sentence
+from dkronpy.features.alerts.messages.message import to_sentence
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.feature import Host
-from dkronpy.util.plain_text import join_names, one_line
+from dkronpy.features.feature import FeatureHost
+from dkronpy.util.plain_text import join_names, to_single_line
 
-LASTING: Final = 300.0
+ALARM_DELAY_SECONDS: Final = 300.0
 """Most faults become alarms after this time, which is long enough for a node to restart."""
-HISTORY_AWAY: Final = 120.0
-DEFERRED: Final = 900.0
+HISTORY_ALARM_DELAY_SECONDS: Final = 120.0
+CHANNEL_ALARM_DELAY_SECONDS: Final = 900.0
 """This delay is longer, because mail servers may defer a new sender's first message for some minutes."""
-LONG_PAUSE: Final = DAY
+LONG_PAUSE_NS: Final = DAY
 
-NAMED: Final = 5
-NAMED_DOUBLED: Final = 20
+MAX_LISTED_NAMES: Final = 5
+MAX_LISTED_DUPLICATE_JOBS: Final = 20
 _CHANNEL_FAILURE_NOTE: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
     "after the repair."
 )
 
 
-def cluster_checks(host: Host) -> list[ClusterCheck]:
+def cluster_checks(host: FeatureHost) -> list[ClusterCheck]:
     mirror = host.mirror
 
     def channels() -> dict[str, Fault]:
         changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
-        return failing_channels((stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, host.now())
+        return channel_delivery_faults(
+            (stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, host.now()
+        )
 
     return [
         ClusterCheck(
             name="node",
-            probe=lambda: gone_nodes(host.nodes(), mirror.drains, host.failing_members()),
-            repaired="{of} is back",
+            probe=lambda: absent_node_faults(host.nodes(), mirror.drains, host.failing_store_members()),
+            resolved_text="{of} is back",
         ),
         ClusterCheck(
             name="store",
-            probe=lambda: store_faults(host.nodes(), host.failing_members()),
-            repaired="All members of the store work again",
+            probe=lambda: store_faults(host.nodes(), host.failing_store_members()),
+            resolved_text="All members of the store work again",
             raised_by=RaisedBy.LEADER_OR_DEPUTY,
         ),
         ClusterCheck(
-            name="history", probe=lambda: _history_faults(host), repaired="The run history can be written again"
+            name="history", probe=lambda: _history_faults(host), resolved_text="The run history can be written again"
         ),
-        ClusterCheck(name="pause", probe=lambda: _pause_faults(host), repaired="Scheduling is no longer paused"),
+        ClusterCheck(name="pause", probe=lambda: _pause_faults(host), resolved_text="Scheduling is no longer paused"),
         ClusterCheck(
             name="channel",
             probe=channels,
-            repaired="No message waits for the channel {of} any more",
-            repaired_of={OWNER: "No message waits for owners of jobs any more"},
-            of_nodes=False,
+            resolved_text="No message waits for the channel {of} any more",
+            resolved_text_by_subject={OWNER_CHANNEL: "No message waits for owners of jobs any more"},
+            subject_is_node=False,
         ),
     ]
 
 
-def gone_nodes(
+def absent_node_faults(
     nodes: Sequence[Member], drained: Collection[str], failing_members: Mapping[str, str]
 ) -> dict[str, Fault]:
     """Return a fault for each node that has vanished. `failing_members` has a message for each member of the store
@@ -76,8 +78,8 @@ def gone_nodes(
             f"The node {node.name} is gone.",
             "It gets no runs, and those that were on it are lost unless it comes back soon. "
             "Check its machine and its network. If you have removed it for good, this ends after a day."
-            + (f" {sentence(failing_members[node.name])}" if node.name in failing_members else ""),
-            LASTING,
+            + (f" {to_sentence(failing_members[node.name])}" if node.name in failing_members else ""),
+            ALARM_DELAY_SECONDS,
             node.name,
         )
         for node in nodes
@@ -91,40 +93,40 @@ def store_faults(nodes: Sequence[Member], failing_members: Mapping[str, str]) ->
     if failing := sorted({text for member, text in failing_members.items() if member not in gone}):
         faults["store"] = Fault(
             "A member of the store does not work.",
-            f"{sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. If "
+            f"{join_sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. If "
             "you have removed one of an outside store, take it out of backend-machine.",
-            LASTING,
-            live=True,
+            ALARM_DELAY_SECONDS,
+            updates_alarm=True,
         )
     return faults
 
 
-def _history_faults(host: Host) -> dict[str, Fault]:
+def _history_faults(host: FeatureHost) -> dict[str, Fault]:
     faults: dict[str, Fault] = {}
-    if host.metrics.lead is not None and host.metrics.lead.history_away() > 0:
+    if host.metrics.leader_view is not None and host.metrics.leader_view.history_unavailable_seconds() > 0:
         faults["history"] = Fault(
             "The run history can't be written.",
             "Jobs still run, and their results wait on the nodes' disks. "
             "Check that the history's database is up, has free space, and can be reached from the servers.",
-            HISTORY_AWAY,
+            HISTORY_ALARM_DELAY_SECONDS,
         )
     return faults
 
 
-def _pause_faults(host: Host) -> dict[str, Fault]:
+def _pause_faults(host: FeatureHost) -> dict[str, Fault]:
     faults: dict[str, Fault] = {}
-    pause = None if host.mirror.pause is None or host.held() else host.mirror.pause.value
-    if pause is not None and pause.holds and host.now() - pause.since > LONG_PAUSE:
+    pause = None if host.mirror.pause is None or host.is_scheduling_held() else host.mirror.pause.value
+    if pause is not None and pause.is_active and host.now() - pause.since > LONG_PAUSE_NS:
         by = f" by {pause.by}" if pause.by else ""
         reason = f": {pause.reason}" if pause.reason else ""
         faults["pause"] = Fault(
             "All scheduling has been paused for more than a day.",
-            f"It was paused{by} at {timestamp(pause.since)}{reason}. To resume it: dkron unpause",
+            f"It was paused{by} at {format_timestamp(pause.since)}{reason}. To resume it: dkron unpause",
         )
     return faults
 
 
-def failing_channels(
+def channel_delivery_faults(
     notifications: Iterable[Notification], changed: Mapping[str, TimeNs], now: TimeNs
 ) -> dict[str, Fault]:
     """Return a fault for each channel with a message that is being retried, unless a newer message was delivered.
@@ -139,11 +141,11 @@ def failing_channels(
         elif notification.error and not notification.ended:
             errors[notification.address] = notification.error
         elif notification.rejected:
-            since = 0 if notification.channel == OWNER else changed.get(notification.channel, now)
+            since = 0 if notification.channel == OWNER_CHANNEL else changed.get(notification.channel, now)
             if notification.ended > max(since, now - DAY):
                 errors[notification.address] = f"{notification.error}; that message is not sent again"
     return {
-        f"channel/{channel}": _owner_mail_fault(errors) if channel == OWNER else _channel_fault(channel, errors)
+        f"channel/{channel}": _owner_mail_fault(errors) if channel == OWNER_CHANNEL else _channel_fault(channel, errors)
         for channel, errors in failing.items()
         if errors
     }
@@ -152,27 +154,28 @@ def failing_channels(
 def _channel_fault(channel: str, errors: Mapping[str, str]) -> Fault:
     return Fault(
         f"Messages to the channel {channel} fail.",
-        f"{sentences([*errors.values()])} {_CHANNEL_FAILURE_NOTE} To test the channel: dkron channel test {channel}",
-        DEFERRED,
+        f"{join_sentences([*errors.values()])} {_CHANNEL_FAILURE_NOTE} To test the channel: dkron channel test {channel}",
+        CHANNEL_ALARM_DELAY_SECONDS,
     )
 
 
 def _owner_mail_fault(errors: Mapping[str, str]) -> Fault:
     """Return the fault that mails to job owners fail, given the errors by address. The title names no address, because
     users who may not see those jobs can read it."""
-    addresses = join_names([one_line(address, 100) for address in errors], NAMED)
+    addresses = join_names([to_single_line(address, 100) for address in errors], MAX_LISTED_NAMES)
     return Fault(
         "Messages to owners of jobs fail.",
-        f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_CHANNEL_FAILURE_NOTE} "
+        f"They are for {addresses}. {join_sentences([*errors.values()][-1:])} {_CHANNEL_FAILURE_NOTE} "
         "To see which ones wait: dkron notification list",
-        DEFERRED,
+        CHANNEL_ALARM_DELAY_SECONDS,
     )
 
 
-def overdue_fires(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
+def overdue_fires_fault(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
     """Return the fault that the leader ignores scheduled runs. `fires` has the time at which each job was due."""
     listed = join_names(
-        [f"{name} ({timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])], NAMED
+        [f"{name} ({format_timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])],
+        MAX_LISTED_NAMES,
     )
     return Fault(
         f"{leader} leads, but does not start all jobs.",
@@ -181,39 +184,39 @@ def overdue_fires(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
     )
 
 
-def multiplied_jobs(names: Sequence[str]) -> Fault:
+def multiplied_jobs_fault(names: Sequence[str]) -> Fault:
     """Return the fault that these jobs, which were made for a single node, run on several."""
     return Fault(
         "Jobs without tags now run more than once.",
-        f"The cluster has grown from one node, and every node runs them: {join_names(names, NAMED_DOUBLED)}. "
+        f"The cluster has grown from one node, and every node runs them: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
         'To run each on one server, enter "dkron cluster untagged one". '
         'To keep them on every node, enter "dkron cluster untagged all".',
-        live=True,
+        updates_alarm=True,
     )
 
 
-def cut_off(server: str) -> Fault:
+def isolated_server_fault(server: str) -> Fault:
     """Return the fault that a server sees neither the store nor the leader, although the cluster has a leader."""
     return Fault(
         f"The server {server} can't reach the store.",
         "Jobs run, but it can't take over if the leader fails. "
         "Check the network between them, and the log of its agent.",
-        LASTING,
+        ALARM_DELAY_SECONDS,
     )
 
 
-def no_leader(*reasons: str) -> Fault:
+def no_leader_fault(*reasons: str) -> Fault:
     """Return the fault of a cluster in which nobody can lead."""
     return Fault(
         "No job starts.",
-        f"{sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
+        f"{join_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
         "reached from the servers.",
     )
 
 
-def timestamp(ns: TimeNs) -> str:
-    return rfc3339(ns - ns % SECOND)
+def format_timestamp(ns: TimeNs) -> str:
+    return format_rfc3339(ns - ns % SECOND)
 
 
-def sentences(texts: Sequence[str]) -> str:
-    return " ".join(map(sentence, texts))
+def join_sentences(texts: Sequence[str]) -> str:
+    return " ".join(map(to_sentence, texts))

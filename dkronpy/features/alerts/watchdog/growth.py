@@ -17,24 +17,30 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import GROWTH
-from dkronpy.features.alerts.model.untagged import ALARM, Growth, is_alone, is_untagged, multiplied
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.features.alerts.watchdog.alarms import WITHIN
-from dkronpy.features.alerts.watchdog.cluster_faults import multiplied_jobs
-from dkronpy.storage.catalog.mirror import Change, Mirror
+from dkronpy.features.alerts.model.untagged import (
+    UNTAGGED_ALARM,
+    SingleNodeJobs,
+    find_multiplied_jobs,
+    is_single_node,
+    is_untagged,
+)
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
+from dkronpy.features.alerts.watchdog.cluster_faults import multiplied_jobs_fault
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 
-SETTLED: Final = 600.0
+SINGLE_NODE_WAIT_SECONDS: Final = 600.0
 """A leader that has seen no other node for this long assumes that there is none."""
 
 
-def was_alone(backend: Backend, data_dir: Path) -> bool:
+def was_single_node(backend: Backend, data_dir: Path) -> bool:
     """Return whether this server was certainly the only node before its start. Call it before gossip starts.
 
     With an outside store, a server may start with a new data directory each time, and then remembers no peers."""
-    return backend is Backend.EMBEDDED and not GossipFiles(data_dir / "gossip").load().members
+    return backend is Backend.EMBEDDED and not GossipFiles(data_dir / "gossip").load_members().members
 
 
 @dataclass(eq=False, repr=False)
@@ -46,9 +52,9 @@ class GrowthWatcher:
     for `SINGLE_NODE_WAIT_SECONDS`."""
 
     mirror: Mirror
-    alarms: Alarms
+    alarms: AlarmWriter
     nodes: Callable[[], Sequence[Member]]
-    leading: Callable[[], bool]
+    is_leader: Callable[[], bool]
     alone_before: bool
 
     def __post_init__(self) -> None:
@@ -62,39 +68,39 @@ class GrowthWatcher:
     def start(self) -> None:
         """Begin to watch the jobs. The mirror (the in-memory copy of the store) must be loaded."""
         self.mirror.subscribe(self._on_changes, GROWTH, self.mirror.keys.job)
-        if self.alone_before and is_alone(self.nodes()):
+        if self.alone_before and is_single_node(self.nodes()):
             self._mark_all_jobs()
 
     async def record(self, clock: float) -> None:
         """Update the stored record if there are new single-node jobs. `clock` is monotonic."""
-        record, alone = self._stored_record, is_alone(self.nodes())
-        if not (alone and self.leading()):
+        record, alone = self._stored_record, is_single_node(self.nodes())
+        if not (alone and self.is_leader()):
             self._alone_since = None
         elif self._alone_since is None:
             self._alone_since = clock
-        elif record is None and clock - self._alone_since >= SETTLED:
+        elif record is None and clock - self._alone_since >= SINGLE_NODE_WAIT_SECONDS:
             self._mark_all_jobs()
         # An empty record says that the existing jobs were created for a cluster of several nodes.
-        began_with_several = record is None and not alone and self.leading()
-        if began_with_several or self._newest_created > (record or Growth()).alone:
+        began_with_several = record is None and not alone and self.is_leader()
+        if began_with_several or self._newest_created > (record or SingleNodeJobs()).alone:
             try:
-                async with asyncio.timeout(WITHIN):
-                    await self.alarms.note_alone(self._newest_created)
+                async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
+                    await self.alarms.record_single_node_jobs(self._newest_created)
             except (StoreError, TimeoutError) as error:
                 log.debug("can't record which jobs were made for one node; trying again: %r", error)
 
-    def faults(self) -> dict[str, Fault]:
+    def find_faults(self) -> dict[str, Fault]:
         """Return a fault, keyed by its alarm's name, if single-node jobs now run more than once."""
         record, nodes = self._stored_record, self.nodes()
-        if record is None or record.alone <= record.accepted or is_alone(nodes):
+        if record is None or record.alone <= record.accepted or is_single_node(nodes):
             return {}
         if self._undecided is None:
-            self._undecided = record.undecided(job.value for job in self.mirror.jobs.values())
-        names = multiplied(self._undecided, nodes)
-        return {ALARM: multiplied_jobs(names)} if names else {}
+            self._undecided = record.find_undecided(job.value for job in self.mirror.jobs.values())
+        names = find_multiplied_jobs(self._undecided, nodes)
+        return {UNTAGGED_ALARM: multiplied_jobs_fault(names)} if names else {}
 
     @property
-    def _stored_record(self) -> Growth | None:
+    def _stored_record(self) -> SingleNodeJobs | None:
         stored = self.mirror.get(GROWTH, None)
         return None if stored is None else stored.value
 
@@ -104,7 +110,7 @@ class GrowthWatcher:
     def _mark_jobs(self, untagged: Iterable[Job]) -> None:
         self._newest_created = max([self._newest_created, *[job.created for job in untagged]])
 
-    def _on_changes(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         written: list[Job] = []
         for change in changes:
             if change.kind == "growth" or (change.old is not None and is_untagged(change.old)):
@@ -112,5 +118,5 @@ class GrowthWatcher:
             if change.kind == "jobs" and change.new is not None and is_untagged(change.new):
                 self._undecided = None
                 written.append(change.new)
-        if written and self.leading() and is_alone(self.nodes()):
+        if written and self.is_leader() and is_single_node(self.nodes()):
             self._mark_jobs(written)

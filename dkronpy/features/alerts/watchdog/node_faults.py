@@ -11,57 +11,57 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.faults import Fault, Faults, HealthChecks, NodeCheck, RaisedBy
 from dkronpy.features.alerts.watchdog import cluster_faults
-from dkronpy.features.alerts.watchdog.cluster_faults import sentences
+from dkronpy.features.alerts.watchdog.cluster_faults import join_sentences
 from dkronpy.util.plain_text import join_names
 
-STARTS: Final = NodeCheck(
+START_FAILURE_CHECK: Final = NodeCheck(
     name="starts",
-    one="The node {node} can't start runs",
-    several="Several nodes can't start runs",
+    single_node_title="The node {node} can't start runs",
+    multi_node_title="Several nodes can't start runs",
     advice="Its runs go to other nodes where their tags allow that. Repair the node, or change the jobs' tags",
-    repaired="{of} no longer fails to start runs",
+    resolved_text="{of} no longer fails to start runs",
     causes=("disk", "runner"),
-    pressing=True,
+    is_urgent=True,
     raised_by=RaisedBy.LEADER,
 )
-OBSERVED: Final = (
+EXTERNAL_NODE_CHECKS: Final = (
     NodeCheck(
         name="node-clock",
-        one="The clock of the node {node} is wrong",
-        several="The clocks of several nodes differ from the leader's",
+        single_node_title="The clock of the node {node} is wrong",
+        multi_node_title="The clocks of several nodes differ from the leader's",
         advice="Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP",
-        repaired="The clock of {of} agrees with the leader's again",
+        resolved_text="The clock of {of} agrees with the leader's again",
         causes=("clock",),
         raised_by=RaisedBy.LEADER,
     ),
-    STARTS,
+    START_FAILURE_CHECK,
     NodeCheck(
         name="unreachable",
-        one="The node {node} is alive, but can't be reached",
-        several="Several nodes are alive, but can't be reached",
+        single_node_title="The node {node} is alive, but can't be reached",
+        multi_node_title="Several nodes are alive, but can't be reached",
         advice="Without a connection, a node gets no runs. Check the firewall, its rpc-port and the "
         "certificates of both ends",
-        repaired="{of} can be reached again",
+        resolved_text="{of} can be reached again",
     ),
 )
 """The faults that the watchdog finds from outside a node."""
 
-CAUSE_KNOWN: Final = 30.0
+CAUSE_WAIT_SECONDS: Final = 30.0
 """A pressing fault waits this long for its cause to be reported. That suffices unless there are hundreds of nodes."""
-CLOCK_OFF: Final = 2.0
+MAX_CLOCK_OFFSET_SECONDS: Final = 2.0
 _MAX_LISTED_NODES: Final = 20
 
 
-def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, Faults]:
+def clock_faults(offsets: Mapping[str, float]) -> dict[str, Faults]:
     """Return the faults of the nodes whose clocks are off. `offsets` has the seconds by which each is ahead."""
     return {
         node: {"node-clock": [f"it is {abs(offset):.0f} s {'ahead of' if offset > 0 else 'behind'} the leader's"]}
         for node, offset in offsets.items()
-        if abs(offset) > CLOCK_OFF
+        if abs(offset) > MAX_CLOCK_OFFSET_SECONDS
     }
 
 
-def node_faults(
+def merge_node_faults(
     checks: HealthChecks, reported: Mapping[str, Faults], raised: Collection[str], silenced: Collection[str]
 ) -> dict[str, Fault]:
     """Return the faults by alarm name, given the faults that each node has `reported` and the open alarms (`raised`).
@@ -77,12 +77,12 @@ def node_faults(
         by_node = {node: _build_fault(kinds, node, kind, reported[node]) for node in affected}
         counted = [node for node in affected if reported[node].keys().isdisjoint(check.causes) and node not in silenced]
         sharing = [node for node in counted if f"{kind}/{node}" not in raised]
-        if sharing and (len(counted) > check.few or kind in raised):
+        if sharing and (len(counted) > check.max_separate_alarms or kind in raised):
             example = f"On {sharing[0]}: {by_node[sharing[0]].details}"
             details = f"This concerns {join_names(sharing, _MAX_LISTED_NODES)}. {example}"
-            delay = min(by_node[node].patience for node in sharing)
-            faults[kind] = Fault(f"{check.several}.", details, delay, live=True)
-            by_node |= {node: replace(by_node[node], patience=math.inf) for node in sharing}
+            delay = min(by_node[node].alarm_after_seconds for node in sharing)
+            faults[kind] = Fault(f"{check.multi_node_title}.", details, delay, updates_alarm=True)
+            by_node |= {node: replace(by_node[node], alarm_after_seconds=math.inf) for node in sharing}
         faults |= {f"{kind}/{node}": fault for node, fault in by_node.items()}
     return faults
 
@@ -91,11 +91,18 @@ def _build_fault(kinds: Mapping[str, NodeCheck], node: str, kind: str, reported:
     check = kinds[kind]
     effects = {other: effect for other, effect in kinds.items() if other in reported and kind in effect.causes}
     texts = [*reported[kind]]
-    texts += [f"{effect.one.format(node=node)}: {reported[other][0]}" for other, effect in effects.items()]
+    texts += [
+        f"{effect.single_node_title.format(node=node)}: {reported[other][0]}" for other, effect in effects.items()
+    ]
     if not reported.keys().isdisjoint(check.causes):
         delay = math.inf
-    elif any(effect.pressing for effect in effects.values()):
+    elif any(effect.is_urgent for effect in effects.values()):
         delay = 0.0
     else:
-        delay = CAUSE_KNOWN if check.pressing else cluster_faults.LASTING
-    return Fault(f"{check.one.format(node=node)}.", sentences([*texts, check.advice]).strip(), delay, live=True)
+        delay = CAUSE_WAIT_SECONDS if check.is_urgent else cluster_faults.ALARM_DELAY_SECONDS
+    return Fault(
+        f"{check.single_node_title.format(node=node)}.",
+        join_sentences([*texts, check.advice]).strip(),
+        delay,
+        updates_alarm=True,
+    )

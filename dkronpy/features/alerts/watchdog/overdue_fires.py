@@ -13,24 +13,25 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.planner.timing.backlog import is_decided
-from dkronpy.core.planner.timing.exclusions import Exclusions, among, early_fires
+from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.history.contract import History, HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 
 log = logging.getLogger(__name__)
 
-LATE: Final = 120 * SECOND
-SHARE: Final = 0.002
-MOST: Final = 100
-HISTORY_TIMEOUT: Final = 10.0
+MAX_DECISION_DELAY_NS: Final = 120 * SECOND
+CHECK_BUDGET_SECONDS: Final = 0.002
+MAX_OVERDUE_JOBS: Final = 100
+HISTORY_TIMEOUT_SECONDS: Final = 10.0
 
 
-class OverdueFires:
+class OverdueFireDetector:
     """Finds overdue fires. Call `check` each second while another server leads, and `restart` otherwise."""
 
     def __init__(self, mirror: Mirror, history: History, now: Callable[[], TimeNs]) -> None:
@@ -58,15 +59,15 @@ class OverdueFires:
             if job is None or job.value.since >= fire or self._is_decided(job.value, fire) is True:
                 del self.overdue[name]
         begun = time.perf_counter()
-        while len(self.overdue) < MOST and time.perf_counter() - begun < SHARE:
+        while len(self.overdue) < MAX_OVERDUE_JOBS and time.perf_counter() - begun < CHECK_BUDGET_SECONDS:
             name = next(self._jobs, None)
             if name is None:
-                self._after, self._pass_start = max(self._after, self._pass_start - LATE), now
+                self._after, self._pass_start = max(self._after, self._pass_start - MAX_DECISION_DELAY_NS), now
                 self._jobs = iter([*self._mirror.jobs])
                 self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
             job = self._mirror.jobs.get(name)
-            fire = None if job is None or job.value.shadow else self._first_due_fire(job, now - LATE)
+            fire = None if job is None or job.value.shadow else self._first_due_fire(job, now - MAX_DECISION_DELAY_NS)
             if job is None or fire is None:
                 continue
             decided = self._is_decided(job.value, fire)
@@ -101,9 +102,9 @@ class OverdueFires:
         known = (
             newest >= fire
             or job.name in mirror.executions
-            or among(early_fires(state), fire)
+            or contains_fire(early_fires(state), fire)
             or (pause is not None and pause.value.covers(fire))
-            or self._exclusions.at(job, fire) is not None
+            or self._exclusions.find(job, fire) is not None
         )
         return True if known else None
 
@@ -111,9 +112,9 @@ class OverdueFires:
         """Return whether the history has a record of this or a later fire. If the history is down, assume that it
         has."""
         try:
-            async with asyncio.timeout(HISTORY_TIMEOUT):
+            async with asyncio.timeout(HISTORY_TIMEOUT_SECONDS):
                 await self._history.catch_up()
-                newest = await self._history.query(Query(job=name), limit=1)
+                newest = await self._history.query(ExecutionQuery(job=name), limit=1)
         except (HistoryError, TimeoutError) as error:
             log.debug("can't check a fire: %s", str(error) or "the history does not answer", extra={"job": name})
             return True

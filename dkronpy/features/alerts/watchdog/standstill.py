@@ -17,40 +17,40 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.faults import Fault
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
-from dkronpy.features.alerts.state.outbox import Delivery
+from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
+from dkronpy.features.alerts.state.outbox import DeliveryResult
 from dkronpy.features.alerts.state.recipients import cluster_recipients
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.features.alerts.watchdog.alarms import WITHIN
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.watchdog.alarms import WRITE_TIMEOUT_SECONDS
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 
-EVENT: Final = "dkron-standstill"
-ALARM: Final = "scheduling"
-LASTING: Final = 60.0
+STANDSTILL_EVENT: Final = "dkron-standstill"
+STANDSTILL_ALARM: Final = "scheduling"
+REPORT_DELAY_SECONDS: Final = 60.0
 """This delay is longer than a normal change of leader."""
-OBJECTION: Final = 10.0
+OBJECTION_WAIT_SECONDS: Final = 10.0
 """How long a leader has to contradict a server that sees no leader."""
-TAKE_OVER: Final = 240.0
+BACKUP_SENDER_DELAY_SECONDS: Final = 240.0
 """The other servers wait this much longer than the first server, and only send if it could not."""
-AGAIN: Final = 60.0
-OVER: Final = 60.0
+RETRY_INTERVAL_SECONDS: Final = 60.0
+RESOLVE_DELAY_SECONDS: Final = 60.0
 """The cluster must work for this long before the standstill is over."""
-OLD: Final = 120 * SECOND
+MAX_EVENT_AGE_NS: Final = 120 * SECOND
 """Older NO_LEADER and OBJECTION events are ignored, because gossip replays recent events to a node that joins."""
 
 
-class Said(StrEnum):
-    CALL = "call"
+class StandstillEventType(StrEnum):
+    NO_LEADER = "call"
     """The sender sees no leader."""
     OBJECTION = "objection"
     """The sender is the leader, so only the server that saw no leader has a problem."""
-    TOLD = "told"
+    NOTIFIED = "told"
     """The sender has notified users. The other servers send nothing, even if they restart or the sender dies."""
     OVER = "over"
     """The sender has stored the end of the standstill."""
@@ -60,12 +60,12 @@ class StandstillEvent(msgspec.Struct, frozen=True):
     """The payload of a gossip event that `node` sent at the time `at`. `since` is when the standstill began."""
 
     node: str
-    said: Said
+    said: StandstillEventType
     at: TimeNs
     since: TimeNs = 0
 
 
-class Standstill(msgspec.Struct, frozen=True):
+class SchedulingStandstill(msgspec.Struct, frozen=True):
     """The reason why no job starts. `leader` is set if a server leads but doesn't schedule."""
 
     fault: Fault
@@ -76,18 +76,18 @@ class Standstill(msgspec.Struct, frozen=True):
 class StandstillReporter:
     """Reports standstills on one server. The file at `path` remembers a sent message across restarts."""
 
-    name: str
+    server_name: str
     path: Path
     mirror: Mirror
-    alarms: Alarms
-    servers: Callable[[], Collection[str]]
-    leading: Callable[[], bool]
-    send: Callable[[str, Notification], Awaitable[Delivery]]
+    alarms: AlarmWriter
+    live_servers: Callable[[], Collection[str]]
+    is_leader: Callable[[], bool]
+    send: Callable[[str, Notification], Awaitable[DeliveryResult]]
     broadcast: Callable[[str, bytes], None]
     now: Callable[[], TimeNs]
 
     def __post_init__(self) -> None:
-        self.cut_off: dict[str, float] = {}
+        self.isolated_servers: dict[str, float] = {}
         """The servers that saw no leader while this server led, with the monotonic time of their last event."""
         self._newest_event: TimeNs = 0
         """The time of the newest NOTIFIED or OVER event."""
@@ -109,7 +109,7 @@ class StandstillReporter:
         self._working_since: float | None = None
         self._next_broadcast = self._next_attempt = 0.0
 
-    async def check(self, standstill: Standstill | None, clock: float) -> None:
+    async def check(self, standstill: SchedulingStandstill | None, clock: float) -> None:
         """Report a standstill that lasts, or its end (None). Call this every few seconds with a monotonic `clock`."""
         if standstill is None:
             await self._check_end(clock)
@@ -120,34 +120,34 @@ class StandstillReporter:
         if not (self._already_notified or self._sent_to):  # the recovery repeats the reason that was sent
             self._reason = standstill.fault.title
         lasted = clock - self._waiting_since
-        if lasted < LASTING or self._already_notified:
+        if lasted < REPORT_DELAY_SECONDS or self._already_notified:
             return
         if not standstill.leader and clock >= self._next_broadcast:
-            self._next_broadcast = clock + AGAIN
-            self._broadcast_event(Said.CALL)
-        delay = LASTING + OBJECTION
+            self._next_broadcast = clock + RETRY_INTERVAL_SECONDS
+            self._broadcast_event(StandstillEventType.NO_LEADER)
+        delay = REPORT_DELAY_SECONDS + OBJECTION_WAIT_SECONDS
         self._is_confirmed = self._is_confirmed or lasted >= delay
         if lasted >= delay + self._sender_delay(standstill.leader) and clock >= self._next_attempt:
-            self._next_attempt = clock + AGAIN
+            self._next_attempt = clock + RETRY_INTERVAL_SECONDS
             await self._notify_channels(standstill)
 
     def _sender_delay(self, leader: str = "") -> float:
         """Return how many seconds this server leaves the work to the first live server other than `leader`."""
-        first = min((server for server in self.servers() if server != leader), default=self.name)
-        return 0.0 if first == self.name else TAKE_OVER
+        first = min((server for server in self.live_servers() if server != leader), default=self.server_name)
+        return 0.0 if first == self.server_name else BACKUP_SENDER_DELAY_SECONDS
 
-    async def _notify_channels(self, standstill: Standstill) -> None:
+    async def _notify_channels(self, standstill: SchedulingStandstill) -> None:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self.mirror.table(CHANNELS).items()}
         remaining = set(cluster_recipients(channels, urgent=True)) - self._sent_to - self._rejected_by
         now, fault = self.now(), standstill.fault
-        outage = Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title)
-        subject = Subject(ALARM, outage, urgent=True)
+        outage = Outage(OutageKind.FAULT, self._since, now, detail=fault.text, title=fault.title)
+        subject = NotificationSubject(STANDSTILL_ALARM, outage, urgent=True)
         await asyncio.gather(*(self._deliver(Notification(channel, now, (subject,))) for channel in sorted(remaining)))
 
     async def _deliver(self, notification: Notification) -> None:
         channel = notification.channel
-        delivery = await self.send(f"{ALARM}-{self._since}-{channel}", notification)
+        delivery = await self.send(f"{STANDSTILL_ALARM}-{self._since}-{channel}", notification)
         if delivery.rejected:
             self._rejected_by.add(channel)
         if delivery.error:
@@ -155,7 +155,7 @@ class StandstillReporter:
             return
         if not self._sent_to:
             self._save()
-            self._broadcast_event(Said.TOLD)
+            self._broadcast_event(StandstillEventType.NOTIFIED)
         self._sent_to.add(channel)
 
     async def _check_end(self, clock: float) -> None:
@@ -166,48 +166,49 @@ class StandstillReporter:
             return
         if self._working_since is None:
             self._working_since = clock
-        if clock - self._working_since < OVER + self._sender_delay():
+        if clock - self._working_since < RESOLVE_DELAY_SECONDS + self._sender_delay():
             return
         ended = self.now() - int((clock - self._working_since) * SECOND)
         try:
-            async with asyncio.timeout(WITHIN):
-                await self.alarms.begin(
-                    ALARM, Alarm(self._reason, self._since, self.name, ended=ended, title=self._reason)
+            async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
+                await self.alarms.raise_alarm(
+                    STANDSTILL_ALARM,
+                    Alarm(self._reason, self._since, self.server_name, ended=ended, title=self._reason),
                 )
         except (StoreError, TimeoutError) as error:
             log.warning("can't record the end of a standstill yet: %s", str(error) or "the store does not answer")
             return
-        self._broadcast_event(Said.OVER)
+        self._broadcast_event(StandstillEventType.OVER)
         self._forget()
 
     # ---- the other servers
 
-    def _broadcast_event(self, event_type: Said) -> None:
-        event = StandstillEvent(self.name, event_type, self.now(), self._since)
-        self.broadcast(EVENT, msgspec.json.encode(event))
+    def _broadcast_event(self, event_type: StandstillEventType) -> None:
+        event = StandstillEvent(self.server_name, event_type, self.now(), self._since)
+        self.broadcast(STANDSTILL_EVENT, msgspec.json.encode(event))
 
-    def hear(self, payload: bytes, clock: float) -> None:
+    def handle_event(self, payload: bytes, clock: float) -> None:
         """Handle a gossip event from any server, including this server."""
         try:
             event = msgspec.json.decode(payload, type=StandstillEvent)
         except msgspec.DecodeError as error:
             log.warning("ignored a gossip event: %s", error)
             return
-        if event.node == self.name and self._since:
+        if event.node == self.server_name and self._since:
             return
-        fresh = self.now() - event.at < OLD
+        fresh = self.now() - event.at < MAX_EVENT_AGE_NS
         match event.said:
-            case Said.CALL if fresh and self.leading():
-                self.cut_off[event.node] = clock
-                self._broadcast_event(Said.OBJECTION)
-            case Said.OBJECTION if fresh and self._since and not self._is_confirmed:
+            case StandstillEventType.NO_LEADER if fresh and self.is_leader():
+                self.isolated_servers[event.node] = clock
+                self._broadcast_event(StandstillEventType.OBJECTION)
+            case StandstillEventType.OBJECTION if fresh and self._since and not self._is_confirmed:
                 self._waiting_since = clock
-            case Said.TOLD if event.at > self._newest_event:
+            case StandstillEventType.NOTIFIED if event.at > self._newest_event:
                 self._newest_event = event.at
                 self._since = event.since
                 self._already_notified = self._is_confirmed = True
                 self._save()
-            case Said.OVER if event.at > self._newest_event:
+            case StandstillEventType.OVER if event.at > self._newest_event:
                 self._newest_event = event.at
                 self._forget()
             case _:

@@ -16,46 +16,50 @@ from dkronpy.core.model.nodes.member import with_limits
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.notification import node_of_alarm
-from dkronpy.features.alerts.model.untagged import ALARM as UNTAGGED
-from dkronpy.features.alerts.notifier import Send
+from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM
+from dkronpy.features.alerts.send_queue import SendFunction
 from dkronpy.features.alerts.state.silences import silent_until
-from dkronpy.features.alerts.store.alarms import Alarms, open_alarms
-from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
-from dkronpy.features.alerts.watchdog.cluster_faults import cut_off, no_leader, overdue_fires
-from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_alone
-from dkronpy.features.alerts.watchdog.heartbeat import call_monitor
-from dkronpy.features.alerts.watchdog.inquiry import Inquiry
-from dkronpy.features.alerts.watchdog.node_faults import OBSERVED, STARTS, node_faults, wrong_clocks
-from dkronpy.features.alerts.watchdog.overdue_fires import LATE, OverdueFires
-from dkronpy.features.alerts.watchdog.standstill import ALARM as STANDSTILL
-from dkronpy.features.alerts.watchdog.standstill import Standstill, StandstillReporter
-from dkronpy.features.feature import Host
+from dkronpy.features.alerts.store.alarms import AlarmWriter, open_alarms
+from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
+from dkronpy.features.alerts.watchdog.cluster_faults import isolated_server_fault, no_leader_fault, overdue_fires_fault
+from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_single_node
+from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
+from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
+from dkronpy.features.alerts.watchdog.node_faults import (
+    EXTERNAL_NODE_CHECKS,
+    START_FAILURE_CHECK,
+    clock_faults,
+    merge_node_faults,
+)
+from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
+from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_ALARM, SchedulingStandstill, StandstillReporter
+from dkronpy.features.feature import FeatureHost
 from dkronpy.util.periodic import run_periodically
-from dkronpy.util.tasks import needed
+from dkronpy.util.tasks import start_critical_task
 
-INTERVAL: Final = 5.0
-IDLE: Final = 60.0
+CHECK_INTERVAL_SECONDS: Final = 5.0
+LEADER_IDLE_SECONDS: Final = 60.0
 """A leader with overdue fires that has committed nothing for this long can't be expected to report them."""
-STARTS_WITHIN: Final = 30.0
+MAX_SCHEDULING_LAG_SECONDS: Final = 30.0
 """The heartbeat to the outside monitor stops while the leader is further behind than this."""
-CALLED: Final = 90.0
+ISOLATION_EXPIRY_SECONDS: Final = 90.0
 """A server counts as cut off from the store for this long after it has said that it sees no leader."""
 
 
 class Watchdog:
-    def __init__(self, host: Host, poller: Inquiry, alarms: Alarms, send: Send) -> None:
+    def __init__(self, host: FeatureHost, poller: HealthPoller, alarms: AlarmWriter, send: SendFunction) -> None:
         self._host = host
         self._poller = poller
         self._name = host.settings().node_name
-        self._fires = OverdueFires(host.mirror, host.history, host.now)
-        self._reconciler = AlarmKeeper(
+        self._fires = OverdueFireDetector(host.mirror, host.history, host.now)
+        self._reconciler = AlarmReconciler(
             self._name,
             alarms,
             host.mirror,
             host.checks,
-            in_charge=self._is_responsible,
-            leading=host.leading,
-            alive=lambda: self._live_nodes(servers=False),
+            is_responsible=self._is_responsible,
+            is_leader=host.is_leader,
+            live_nodes=lambda: self._live_nodes(servers=False),
             now=host.now,
         )
         self._standstill = StandstillReporter(
@@ -63,8 +67,8 @@ class Watchdog:
             host.settings().data_dir / "standstill",
             host.mirror,
             alarms,
-            servers=lambda: self._live_nodes(servers=True),
-            leading=host.leading,
+            live_servers=lambda: self._live_nodes(servers=True),
+            is_leader=host.is_leader,
             send=send,
             broadcast=host.broadcast,
             now=host.now,
@@ -73,8 +77,8 @@ class Watchdog:
             host.mirror,
             alarms,
             nodes=lambda: with_limits(host.nodes(), host.mirror.node_limits),
-            leading=host.leading,
-            alone_before=was_alone(host.settings().backend, host.settings().data_dir),
+            is_leader=host.is_leader,
+            alone_before=was_single_node(host.settings().backend, host.settings().data_dir),
         )
         self.warnings: list[str] = []
         """The titles of the other nodes' faults, including faults that are not alarms yet."""
@@ -85,27 +89,34 @@ class Watchdog:
         self._last_commit_seen = 0.0
         """The monotonic time at which this server saw the leader's newest commit."""
 
-    def hear(self, payload: bytes) -> None:
+    def handle_event(self, payload: bytes) -> None:
         """Handle a gossip event about a standstill."""
-        self._standstill.hear(payload, time.monotonic())
+        self._standstill.handle_event(payload, time.monotonic())
 
     async def run(self) -> None:
         """Watch until cancelled."""
         await self._host.mirror.loaded.wait()
         self._growth.start()
         async with asyncio.TaskGroup() as group:
-            needed(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
-            needed(group, self._poller.run(), "the questions to the nodes")
-            needed(group, run_periodically(self._reconcile_alarms, INTERVAL), "the alarms")
-            needed(group, run_periodically(self._report_standstills, INTERVAL), "the report of standstills")
+            start_critical_task(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
+            start_critical_task(group, self._poller.run(), "the questions to the nodes")
+            start_critical_task(group, run_periodically(self._reconcile_alarms, CHECK_INTERVAL_SECONDS), "the alarms")
+            start_critical_task(
+                group, run_periodically(self._report_standstills, CHECK_INTERVAL_SECONDS), "the report of standstills"
+            )
             if url := self._host.settings().heartbeat_url:
-                needed(group, call_monitor(url, self.schedules), "the heartbeat")
+                start_critical_task(group, send_heartbeats(url, self.is_scheduling), "the heartbeat")
 
-    def schedules(self) -> bool:
+    def is_scheduling(self) -> bool:
         """Return whether this server leads, can commit, and starts runs on time. A standby cluster never does."""
-        lead, mirror = self._host.metrics.lead, self._host.mirror
-        works = self._host.leading() and mirror.fault is None and self._reconciler.unwritten is None
-        return works and not self._host.held() and lead is not None and lead.lag < STARTS_WITHIN
+        lead, mirror = self._host.metrics.leader_view, self._host.mirror
+        works = self._host.is_leader() and mirror.fault is None and self._reconciler.write_error is None
+        return (
+            works
+            and not self._host.is_scheduling_held()
+            and lead is not None
+            and lead.lag_seconds < MAX_SCHEDULING_LAG_SECONDS
+        )
 
     # ---- checks
 
@@ -115,9 +126,9 @@ class Watchdog:
         if cursor is not None and cursor.value.commit != self._commit:
             self._commit, self._last_commit_seen = cursor.value.commit, time.monotonic()
         number = 0 if epoch is None else epoch.value.epoch
-        cannot_schedule = host.leader() is None or host.mirror.fault is not None or host.held()
+        cannot_schedule = host.leader() is None or host.mirror.fault is not None or host.is_scheduling_held()
         # A new epoch means a new leader, which is only judged by the fires that are due from now on.
-        if number != self._epoch or host.leading() or cannot_schedule:
+        if number != self._epoch or host.is_leader() or cannot_schedule:
             self._epoch = number
             self._fires.restart()
         else:
@@ -128,11 +139,13 @@ class Watchdog:
         self.warnings = [
             fault.title
             for name, fault in faults.items()
-            if fault.patience < math.inf and node_of_alarm(name) != self._name
+            if fault.alarm_after_seconds < math.inf and node_of_alarm(name) != self._name
         ]
         if self._host.mirror.healthy:
             await self._growth.record(time.monotonic())
-            await self._reconciler.check(faults | self._cluster_faults(), time.monotonic(), self._unconfirmed_alarms())
+            await self._reconciler.reconcile(
+                faults | self._cluster_faults(), time.monotonic(), self._unconfirmed_alarms()
+            )
 
     async def _report_standstills(self) -> None:
         await self._standstill.check(self._find_standstill(), time.monotonic())
@@ -145,56 +158,62 @@ class Watchdog:
     def checks(self) -> list[HealthCheck]:
         """Return the health checks for the faults that the watchdog detects itself."""
         return [
-            *OBSERVED,
+            *EXTERNAL_NODE_CHECKS,
             ClusterCheck(
-                name=UNTAGGED, probe=self._growth.faults, repaired="It is settled where jobs without tags run"
+                name=UNTAGGED_ALARM,
+                probe=self._growth.find_faults,
+                resolved_text="It is settled where jobs without tags run",
             ),
             ClusterCheck(
-                name="server", probe=self._cut_off_servers, repaired="The server {of} can reach the store again"
+                name="server", probe=self._cut_off_servers, resolved_text="The server {of} can reach the store again"
             ),
             ClusterCheck(
                 name="fires",
                 probe=self._undecided_fires,
-                repaired="The leader starts all jobs again",
+                resolved_text="The leader starts all jobs again",
                 raised_by=RaisedBy.ANY_SERVER,
             ),
-            HealthCheck(name=STANDSTILL, repaired="Jobs start again", raised_by=RaisedBy.ANY_SERVER),
+            HealthCheck(name=STANDSTILL_ALARM, resolved_text="Jobs start again", raised_by=RaisedBy.ANY_SERVER),
         ]
 
     def _cut_off_servers(self) -> dict[str, Fault]:
-        recently = time.monotonic() - CALLED
-        return {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
+        recently = time.monotonic() - ISOLATION_EXPIRY_SECONDS
+        return {
+            f"server/{name}": isolated_server_fault(name)
+            for name, at in self._standstill.isolated_servers.items()
+            if at > recently
+        }
 
     def _undecided_fires(self) -> dict[str, Fault]:
         leader, overdue = self._host.leader(), self._overdue_fires()
         if leader is None or not overdue or self._is_leader_idle():
             return {}
-        return {"fires": overdue_fires(leader, overdue)}
+        return {"fires": overdue_fires_fault(leader, overdue)}
 
-    def _find_standstill(self) -> Standstill | None:
+    def _find_standstill(self) -> SchedulingStandstill | None:
         """Return why nobody can commit a notification, or None if the leader can."""
         host, leader = self._host, self._host.leader()
         if leader is None or host.mirror.fault is not None:
             clock = [f"on {self._name}, {fault}" for fault in host.faults().get("clock", ())]
-            return Standstill(no_leader(host.mirror.fault or "no server leads", *clock))
-        if host.leading() and self._reconciler.unwritten is not None:
-            return Standstill(no_leader(f"the store can't be written: {self._reconciler.unwritten}"))
+            return SchedulingStandstill(no_leader_fault(host.mirror.fault or "no server leads", *clock))
+        if host.is_leader() and self._reconciler.write_error is not None:
+            return SchedulingStandstill(no_leader_fault(f"the store can't be written: {self._reconciler.write_error}"))
         if not (overdue := self._overdue_fires()) or not self._is_leader_idle():
             return None
-        if host.leading():
-            return Standstill(no_leader(*host.faults()["leader"]), leader)
-        return Standstill(overdue_fires(leader, overdue), leader)
+        if host.is_leader():
+            return SchedulingStandstill(no_leader_fault(*host.faults()["leader"]), leader)
+        return SchedulingStandstill(overdue_fires_fault(leader, overdue), leader)
 
     def _overdue_fires(self) -> Mapping[str, TimeNs]:
         """Return, by job, the time of a fire that the leader should have handled long ago."""
-        lead = self._host.metrics.lead
+        lead = self._host.metrics.leader_view
         if lead is None:
             return self._fires.overdue
-        head = lead.board.timeline.head()
-        return {head[1]: head[0]} if head is not None and lead.lag * SECOND > LATE else {}
+        head = lead.scheduler.timeline.peek()
+        return {head[1]: head[0]} if head is not None and lead.lag_seconds * SECOND > MAX_DECISION_DELAY_NS else {}
 
     def _is_leader_idle(self) -> bool:
-        return time.monotonic() - self._last_commit_seen > IDLE
+        return time.monotonic() - self._last_commit_seen > LEADER_IDLE_SECONDS
 
     # ---- the nodes
 
@@ -202,35 +221,37 @@ class Watchdog:
         """Return the current faults of all nodes, by the name of their alarm."""
         mirror, now = self._host.mirror, self._host.now()
         reported = {node: faults for node, faults in self._poller.faults().items() if faults}
-        for node, faults in (*wrong_clocks(self._host.offsets()).items(), *self._failed_starts(reported).items()):
+        for node, faults in (*clock_faults(self._host.clock_offsets()).items(), *self._failed_starts(reported).items()):
             reported[node] = {**reported.get(node, {}), **faults}
         silences = [one.value for one in mirror.table(SILENCES).values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in reported if any(silence.covers("", (node,), "") for silence in general)}
-        return node_faults(self._host.checks, reported, open_alarms(mirror), silenced)
+        return merge_node_faults(self._host.checks, reported, open_alarms(mirror), silenced)
 
     def _failed_starts(self, reported: Mapping[str, Faults]) -> dict[str, Faults]:
         """Return a fault for each undrained node that fails all starts. Forget failures whose cause was repaired."""
         host, now = self._host, self._host.now()
-        lead, in_service = host.metrics.lead, self._live_nodes(servers=False) - host.mirror.drains.keys()
-        impaired = {node for node, faults in reported.items() if not faults.keys().isdisjoint(STARTS.causes)}
+        lead, in_service = host.metrics.leader_view, self._live_nodes(servers=False) - host.mirror.drains.keys()
+        impaired = {
+            node for node, faults in reported.items() if not faults.keys().isdisjoint(START_FAILURE_CHECK.causes)
+        }
         if lead is not None:
             for node in self._impaired_nodes - impaired:
-                lead.board.start_failures.forgive(node)
+                lead.scheduler.start_failures.clear_node(node)
         self._impaired_nodes = impaired
-        failing = lead.board.start_failures.failing(now) if lead is not None else dict[str, str]()
+        failing = lead.scheduler.start_failures.failing_nodes(now) if lead is not None else dict[str, str]()
         return {node: {"starts": [reason]} for node, reason in failing.items() if node in in_service}
 
     def _unconfirmed_alarms(self) -> set[str]:
         """Return the alarms that this server must not end: their node has not responded yet, or is a server of an old
         release that ends its own alarms."""
         poller = self._poller
-        unpolled, without_response = poller.unasked(), poller.unheard()
+        unpolled, without_response = poller.unpolled_nodes(), poller.nodes_without_response()
         unsure: set[str] = set()
         for name, alarm in open_alarms(self._host.mirror).items():
             kind, _, node = name.partition("/")
             is_awaited = node in without_response if node else bool(unpolled)
-            ends_itself = node == alarm.by and poller.is_old(node)
+            ends_itself = node == alarm.by and poller.is_old_release(node)
             if isinstance(self._host.checks.get(kind), NodeCheck) and (is_awaited or ends_itself):
                 unsure.add(name)
         return unsure
@@ -241,13 +262,15 @@ class Watchdog:
         check = host.checks.get(kind)
         if check is None or check.raised_by is RaisedBy.ANY_SERVER:
             return None
-        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._poller.is_old(host.leader() or ""):
+        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._poller.is_old_release(host.leader() or ""):
             # A leader of an old release doesn't poll the nodes, so the first up-to-date server stands in.
-            return self._name == min(name for name in self._live_nodes(servers=True) if not self._poller.is_old(name))
-        return host.leading()
+            return self._name == min(
+                name for name in self._live_nodes(servers=True) if not self._poller.is_old_release(name)
+            )
+        return host.is_leader()
 
     def _live_nodes(self, *, servers: bool) -> set[str]:
         """Return the names of the live nodes, or with `servers` only of the live servers."""
         nodes = self._host.nodes()
-        names = {node.name for node in nodes if node.alive and (not servers or node.is_server)}
+        names = {node.name for node in nodes if node.is_alive and (not servers or node.is_server)}
         return names | {self._name}

@@ -14,21 +14,21 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import Context, ContextUser
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.describe import MediaTypes, enum_of, schema_ref
 from dkronpy.api.base.query import JobNames, comma_separated, parse_choice
 from dkronpy.api.base.responses import encode
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import execution_shape, triggered, without_output
-from dkronpy.api.base.streams import Stream, sent_event
-from dkronpy.api.jobs.activity import act_shape, sees_act, sees_values
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.features.alerts.api.notifications import seen_part
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
-from dkronpy.features.dashboard.api.overview import OverviewShape
-from dkronpy.storage.catalog.chains import jobs_below
-from dkronpy.storage.catalog.job_names import is_of_deleted_job, job_name
-from dkronpy.storage.catalog.mirror import Change
+from dkronpy.api.base.schemas import describe_execution, describe_run, without_output
+from dkronpy.api.base.streams import SseStream, encode_event
+from dkronpy.api.jobs.audit_log import describe_audit_event, sees_event, sees_values
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.features.alerts.api.notifications import redact_notification
+from dkronpy.features.alerts.api.scope import AlertScope
+from dkronpy.features.dashboard.api.overview import OverviewSchema
+from dkronpy.storage.catalog.chains import find_affected_descendants
+from dkronpy.storage.catalog.job_names import is_of_deleted_job, resolve_job_name
+from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.util.periodic import run_periodically
 
@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 
 # ---- The JSON of events about changes, as their readers may see them.
 
-EVENTS: Final = {
+EVENT_BY_KIND: Final = {
     "jobs": "job",
     "states": "job",
     "runs": "execution",
@@ -55,7 +55,7 @@ EVENTS: Final = {
 """The name of the event for each kind of change."""
 
 
-class Version(NamedTuple):
+class EventVariant(NamedTuple):
     """How a change looks to a reader, which depends on the reader's roles."""
 
     change: str
@@ -68,41 +68,41 @@ class Version(NamedTuple):
     """Whether the JSON of an audit event has its old and new values."""
 
 
-class EventJson(ContextUser):
+class EventEncoder(ContextUser):
     """Encodes events. Readers with the same variant of a change get the same JSON."""
 
-    def version(self, change: Change, visibility: Visibility) -> Version | None:
+    def variant_for(self, change: RecordChange, visibility: Visibility) -> EventVariant | None:
         """Return how a change looks to a reader, or None if the reader may not see it."""
         name, old, new = change.name, change.old, change.new
         match change.kind:
             case "jobs":
                 old, new = (job if job is not None and visibility.sees_version(job) else None for job in (old, new))
                 seen = old is not None or new is not None
-                return Version(_classify_change(old, new), visibility.hidden_relatives(name)) if seen else None
+                return EventVariant(_classify_change(old, new), visibility.hidden_relatives(name)) if seen else None
             case "states":
-                return Version("changed", visibility.hidden_relatives(name)) if visibility.sees(name) else None
+                return EventVariant("changed", visibility.hidden_relatives(name)) if visibility.sees(name) else None
             case "runs" if visibility.sees(name):
-                return Version(_classify_change(old, new), output=visibility.allows(Need.OUTPUT, name))
+                return EventVariant(_classify_change(old, new), output=visibility.allows(Permission.OUTPUT, name))
             case "runs" | "triggers" | "backfills":
                 seen = visibility.sees(name)
             case "notifications":
-                seen = seen_part(new or old, visibility) is not None
+                seen = redact_notification(new or old, visibility) is not None
             case "silences":
-                seen = AlertSurroundings(self._context, visibility).sees_silence(new or old)
+                seen = AlertScope(self._context, visibility).sees_silence(new or old)
             case "channels":
-                seen = AlertSurroundings(self._context, visibility).sees_channel(name)
+                seen = AlertScope(self._context, visibility).sees_channel(name)
             case "groups":
-                seen = AlertSurroundings(self._context, visibility).sees_group(unquote(name))
+                seen = AlertScope(self._context, visibility).sees_group(unquote(name))
             case "drains":
-                seen = AlertSurroundings(self._context, visibility).sees_node(unquote(name))
+                seen = AlertScope(self._context, visibility).sees_node(unquote(name))
             case "activity":
-                variant = Version(_classify_change(old, new), values=sees_values(visibility, new or old))
-                return variant if sees_act(visibility, new or old) else None
+                variant = EventVariant(_classify_change(old, new), values=sees_values(visibility, new or old))
+                return variant if sees_event(visibility, new or old) else None
             case _:
                 seen = True
-        return Version(_classify_change(old, new)) if seen else None
+        return EventVariant(_classify_change(old, new)) if seen else None
 
-    def body(self, change: Change, variant: Version) -> bytes | None:
+    def body(self, change: RecordChange, variant: EventVariant) -> bytes | None:
         """Return the JSON of the event; None if the change is not sent."""
         what, new = variant.change, change.new
         match change.kind:
@@ -115,10 +115,10 @@ class EventJson(ContextUser):
                 job = self._context.job_json.body(stored, variant.hidden)
                 return b'{"change":"%b","name":%b,"job":%b}' % (what.encode(), encode(change.name), job)
             case "runs" if new is not None and not is_of_deleted_job(self._mirror, new):
-                shape = execution_shape(new, None, with_output=False)
+                shape = describe_execution(new, None, with_output=False)
                 return encode(shape if variant.output else without_output(shape))
             case "triggers":
-                return encode({"change": what, "job_name": change.name, **asdict(triggered(int(change.key)))})
+                return encode({"change": what, "job_name": change.name, **asdict(describe_run(int(change.key)))})
             case "backfills":
                 return encode({"change": what, "job_name": change.name})
             case "drains":
@@ -137,7 +137,7 @@ class EventJson(ContextUser):
             case "pause" if new is not None:
                 return encode({"paused": not new.until, "reason": new.reason})
             case "activity" if new is not None:
-                return encode(act_shape(change.name, new, values=variant.values))
+                return encode(describe_audit_event(change.name, new, values=variant.values))
             case _:
                 return None
 
@@ -150,9 +150,13 @@ def _classify_change(old: object, new: object) -> str:
 
 # ---- GET /v1/events: a stream of changes to jobs, executions, triggers and the cluster, and of the overview.
 
-NAMES: Final = (*(name for name in dict.fromkeys(EVENTS.values()) if name != "activity"), "overview", "activity")
+EVENT_NAMES: Final = (
+    *(name for name in dict.fromkeys(EVENT_BY_KIND.values()) if name != "activity"),
+    "overview",
+    "activity",
+)
 _JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
-_DEFAULT_EVENTS: Final = frozenset(NAMES) - {"overview", "activity"}
+_DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES) - {"overview", "activity"}
 _OVERVIEW_INTERVAL_SECONDS: Final = 1.0
 
 
@@ -160,12 +164,14 @@ def _join_repeated(request: web.Request, name: str) -> str:
     return ",".join(request.query.getall(name, ()))
 
 
-_EventNames = Annotated[frozenset[str], comma_separated(enum_of(*NAMES), partial(parse_choice, NAMES), _join_repeated)]
+_EventNames = Annotated[
+    frozenset[str], comma_separated(enum_of(*EVENT_NAMES), partial(parse_choice, EVENT_NAMES), _join_repeated)
+]
 _EventStream = Annotated[web.StreamResponse, MediaTypes({"text/event-stream": schema_ref("Event")})]
 
 
 @dataclass(frozen=True)
-class Choice:
+class EventSubscription:
     """The `names` of the events that a client has chosen. If `jobs` is not empty, events about other jobs are left
     out."""
 
@@ -173,26 +179,26 @@ class Choice:
     jobs: frozenset[str]
     visibility: Visibility
 
-    def takes(self, event: str, job: str) -> bool:
+    def includes(self, event: str, job: str) -> bool:
         return event in self.names and (not self.jobs or not job or job in self.jobs)
 
 
-class Events(ContextResource, tag="cluster"):
+class EventRoutes(ContextResource, tag="cluster"):
     """Sends changes to all connected clients that may know of them, and encodes each change only once, unless it looks
     different to some clients.
 
     Past events are not sent again. An event's id is the store's revision. The first event of every connection is
     `ready`: a client that was disconnected must then read the current state."""
 
-    def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[OverviewShape]]) -> None:
+    def __init__(self, context: ApiContext, overview: Callable[[Visibility], Awaitable[OverviewSchema]]) -> None:
         super().__init__(context)
-        self._json = EventJson(context)
+        self._json = EventEncoder(context)
         self._overview = overview
-        self._readers: dict[Stream, Choice] = {}
+        self._readers: dict[SseStream, EventSubscription] = {}
         self._overview_task: asyncio.Task[None] | None = None
         self._mirror.subscribe(self._on_change)
 
-    @route("GET /v1/events", Need.VIEW, errors=[503], allow_head=False)
+    @route("GET /v1/events", Permission.VIEW, errors=[503], allow_head=False)
     async def events(self, request: web.Request, only: _EventNames, job: JobNames) -> _EventStream:
         """Server-sent events, as they happen and without replay.
 
@@ -206,15 +212,15 @@ class Events(ContextResource, tag="cluster"):
 
         only: The events to send, separated by commas. Default: all except `overview` and `activity`.
         job: Only send events about these jobs. Events that do not concern a job are always sent."""
-        jobs = frozenset(job_name(self._mirror, name) for name in job)
-        subscription = Choice(only or _DEFAULT_EVENTS, jobs, self._context.visibility(request))
+        jobs = frozenset(resolve_job_name(self._mirror, name) for name in job)
+        subscription = EventSubscription(only or _DEFAULT_EVENTS, jobs, self._context.visibility(request))
         return await self._context.streams.serve(request, lambda stream: self._write(stream, subscription))
 
-    async def _write(self, stream: Stream, subscription: Choice) -> None:
+    async def _write(self, stream: SseStream, subscription: EventSubscription) -> None:
         self._readers[stream] = subscription
         try:
             revision = self._mirror.revision
-            stream.put(sent_event("ready", encode({"revision": revision}), str(revision)))
+            stream.put(encode_event("ready", encode({"revision": revision}), str(revision)))
             if "overview" in subscription.names:
                 if self._overview_task is not None:
                     self._overview_task.cancel()  # restart it, so that the new client gets the overview at once
@@ -228,25 +234,25 @@ class Events(ContextResource, tag="cluster"):
                 self._overview_task.cancel()
                 self._overview_task = None
 
-    def _find_subscribers(self, event: str, job: str = "") -> dict[Visibility, list[Stream]]:
+    def _find_subscribers(self, event: str, job: str = "") -> dict[Visibility, list[SseStream]]:
         """Return the streams that have subscribed to an event, grouped by what their clients may see."""
-        streams: dict[Visibility, list[Stream]] = {}
+        streams: dict[Visibility, list[SseStream]] = {}
         for stream, subscription in self._readers.items():
-            if subscription.takes(event, job):
+            if subscription.includes(event, job):
                 streams.setdefault(subscription.visibility, []).append(stream)
         return streams
 
-    def _overview_readers(self) -> dict[Visibility, list[Stream]]:
+    def _overview_readers(self) -> dict[Visibility, list[SseStream]]:
         """Return the streams that get the overview, by visibility. Clients who see all jobs share one entry."""
         everything: Visibility | None = None
-        readers: dict[Visibility, list[Stream]] = {}
+        readers: dict[Visibility, list[SseStream]] = {}
         for visibility, streams in self._find_subscribers("overview").items():
             if visibility.unlimited:
                 everything = visibility = everything or visibility
             readers.setdefault(visibility, []).extend(streams)
         return readers
 
-    async def _send_overview(self, last: dict[Visibility, OverviewShape]) -> None:
+    async def _send_overview(self, last: dict[Visibility, OverviewSchema]) -> None:
         """Send each overview that differs from the `last` one sent, and update `last`."""
         for visibility, readers in self._overview_readers().items():
             try:
@@ -256,22 +262,22 @@ class Events(ContextResource, tag="cluster"):
                 continue
             if body != last.get(visibility):
                 last[visibility] = body
-                event = sent_event("overview", encode(body), str(self._mirror.revision))
+                event = encode_event("overview", encode(body), str(self._mirror.revision))
                 for reader in readers:
                     reader.put(event)
 
-    def _on_change(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
         if not self._readers:
             return
         # A job's JSON names the broken ancestors that block it, so a change can concern the job's descendants.
-        below = dict.fromkeys(job for change in changes for job in jobs_below(self._mirror, change))
-        for change in (*changes, *(Change("states", job, "", None, None) for job in below)):
-            name = EVENTS.get(change.kind)
+        below = dict.fromkeys(job for change in changes for job in find_affected_descendants(self._mirror, change))
+        for change in (*changes, *(RecordChange("states", job, "", None, None) for job in below)):
+            name = EVENT_BY_KIND.get(change.kind)
             if name is None:
                 continue
-            encoded: dict[Version, bytes | None] = {}
+            encoded: dict[EventVariant, bytes | None] = {}
             for visibility, streams in self._find_subscribers(name, change.name if name in _JOB_EVENTS else "").items():
-                variant = self._json.version(change, visibility)
+                variant = self._json.variant_for(change, visibility)
                 if variant is None:
                     continue
                 if variant not in encoded:
@@ -280,9 +286,9 @@ class Events(ContextResource, tag="cluster"):
                     for stream in streams:
                         stream.put(event)
 
-    def _encode_event(self, name: str, change: Change, variant: Version) -> bytes | None:
+    def _encode_event(self, name: str, change: RecordChange, variant: EventVariant) -> bytes | None:
         body = self._json.body(change, variant)
-        return None if body is None else sent_event(name, body, str(self._mirror.revision))
+        return None if body is None else encode_event(name, body, str(self._mirror.revision))
 
 
 def _log_failure(sending: asyncio.Task[None]) -> None:

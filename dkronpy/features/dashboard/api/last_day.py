@@ -11,26 +11,26 @@ from typing import Final
 import msgspec
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import Context
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.context import ApiContext
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, Reason, State
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
-from dkronpy.storage.catalog.mirror import Change
-from dkronpy.storage.history.contract import Query
-from dkronpy.storage.history.rules import deleted
+from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.rules import is_deleted_until
 
-MINUTES: Final = 1440
-_RING_MINUTES: Final = MINUTES + 5
+MINUTES_PER_DAY: Final = 1440
+_RING_MINUTES: Final = MINUTES_PER_DAY + 5
 """Slightly more than a day is kept, because a requested day begins in mid-minute, and the request takes time."""
-MAX_PROBLEMS: Final = 200
+MAX_PROBLEM_JOBS: Final = 200
 """For how many jobs the newest problem is kept."""
 _MAX_READ_EXECUTIONS: Final = 10_000
 """The most executions that are read from the history. More would hardly change the result."""
 _PAGE_EXECUTIONS: Final = 1000
-BAD: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
+PROBLEM_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
 
 
-class Minute(msgspec.Struct, gc=False):
+class MinuteTally(msgspec.Struct, gc=False):
     """The counts of the executions that ended in one minute, and (`due_`) of the executions that were due in it."""
 
     number: int
@@ -48,10 +48,10 @@ class Minute(msgspec.Struct, gc=False):
     """The largest delay of a scheduled start that was due; -1 if there was none."""
 
 
-class LastDay:
+class LastDayCounter:
     """The last day's results of the visible jobs, or without a `visibility` of all jobs."""
 
-    def __init__(self, context: Context, visibility: Visibility | None) -> None:
+    def __init__(self, context: ApiContext, visibility: Visibility | None) -> None:
         mirror = context.services.mirror
         self._jobs = mirror.jobs
         self._history = context.services.history
@@ -65,7 +65,7 @@ class LastDay:
     def _reset(self) -> None:
         """Forget all results, so that the results up to now are read from the history again."""
         self._reset_at = self._now()
-        self._ring = [Minute(-1) for _ in range(_RING_MINUTES)]
+        self._ring = [MinuteTally(-1) for _ in range(_RING_MINUTES)]
         self._problems: dict[str, Execution] = {}
         """The newest problem of each job."""
         if self._load_task is not None and self._load_task.done():
@@ -76,7 +76,7 @@ class LastDay:
         if self._load_task is not None:
             self._load_task.cancel()
 
-    def ready(self) -> asyncio.Task[None]:
+    def start_loading(self) -> asyncio.Task[None]:
         """Return the task that reads the time before this server started. If the task raises HistoryError, call this
         method again."""
         if self._load_task is None or (self._load_task.done() and self._load_task.exception() is not None):
@@ -85,7 +85,7 @@ class LastDay:
             self._load_task.add_done_callback(lambda done: done.cancelled() or done.exception())
         return self._load_task
 
-    def minutes(self, count: int) -> list[Minute]:
+    def minutes(self, count: int) -> list[MinuteTally]:
         """Return the last `count` minutes including the current one, oldest first."""
         last = self._now() // MINUTE
         return [self._get_minute(number) for number in range(last - count + 1, last + 1)]
@@ -94,7 +94,7 @@ class LastDay:
         """Return the beginning of the oldest minute that is kept."""
         return (self._now() // MINUTE - _RING_MINUTES + 1) * MINUTE
 
-    def due(self, since: TimeNs, until: TimeNs) -> tuple[int, DurationNs]:
+    def count_due(self, since: TimeNs, until: TimeNs) -> tuple[int, DurationNs]:
         """Return how many executions that were due between these times have succeeded, and the largest delay of a
         scheduled start (-1 if there was none). Minutes that are no longer kept count as empty."""
         numbers = range(max(since, self.oldest()) // MINUTE, until // MINUTE + 1)
@@ -103,7 +103,7 @@ class LastDay:
 
     def problems(self) -> list[Execution]:
         """Return each job's newest failed or missed execution of the last day, newest first, except for shadows."""
-        oldest = self._now() - MINUTES * MINUTE
+        oldest = self._now() - MINUTES_PER_DAY * MINUTE
         recent = [execution for execution in self._problems.values() if _end_time(execution) >= oldest]
         return sorted((run for run in recent if not self._is_shadow(run.job)), key=_end_time, reverse=True)
 
@@ -111,9 +111,9 @@ class LastDay:
         job = self._jobs.get(name)
         return job is not None and job.value.shadow
 
-    def _get_minute(self, number: int) -> Minute:
+    def _get_minute(self, number: int) -> MinuteTally:
         slot = self._ring[number % _RING_MINUTES]
-        return slot if slot.number == number else Minute(number)
+        return slot if slot.number == number else MinuteTally(number)
 
     async def _load_history(self) -> None:
         deleted_until, ring = dict(self._deleted_jobs.until), self._ring
@@ -121,7 +121,7 @@ class LastDay:
         if ring is not self._ring:  # The visible jobs changed during the read, which reset the counts.
             return await self._load_history()
         for execution in executions:  # after reading everything, so that a failure does not lead to counting twice
-            if execution.state.final and _end_time(execution) < self._reset_at:
+            if execution.state.is_final and _end_time(execution) < self._reset_at:
                 self._count_start(execution)
                 self._count_end(execution, deleted_until.get(execution.job))
 
@@ -131,7 +131,7 @@ class LastDay:
         jobs = None if self._visibility is None else self._visibility.names
         if shadows := {name for name, job in self._jobs.items() if job.value.shadow}:
             jobs = frozenset(self._jobs if jobs is None else jobs) - shadows
-        query = Query(since=began - MINUTES * MINUTE, jobs=jobs)
+        query = ExecutionQuery(since=began - MINUTES_PER_DAY * MINUTE, jobs=jobs)
         executions: list[Execution] = []
         cursor: str | None = None
         while len(executions) < _MAX_READ_EXECUTIONS:
@@ -142,7 +142,7 @@ class LastDay:
                 break
         return executions
 
-    def _on_change(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             if change.kind == "jobs":
                 self._job_changed(change)
@@ -152,19 +152,19 @@ class LastDay:
     def _is_visible(self, job: str) -> bool:
         return self._visibility is None or self._visibility.sees(job)
 
-    def _job_changed(self, change: Change) -> None:
+    def _job_changed(self, change: RecordChange) -> None:
         if change.new is None:
             self._problems.pop(change.name, None)
         elif self._visibility is not None and change.old is not None:
             access = self._visibility.access
-            before, after = (access.allows(Need.VIEW, change.name, job) for job in (change.old, change.new))
+            before, after = (access.allows(Permission.VIEW, change.name, job) for job in (change.old, change.new))
             if before != after:
                 self._reset()
 
     def _run_changed(self, old: Execution | None, new: Execution) -> None:
         if (old is None or old.started is None) and new.started is not None and new.started >= self._reset_at:
             self._count_start(new)
-        if new.state.final and (old is None or not old.state.final) and _end_time(new) >= self._reset_at:
+        if new.state.is_final and (old is None or not old.state.is_final) and _end_time(new) >= self._reset_at:
             self._count_end(new, self._deleted_jobs.until.get(new.job))
 
     def _count_start(self, execution: Execution) -> None:
@@ -188,30 +188,30 @@ class LastDay:
         match execution.state:
             case State.SUCCESS:
                 minute.success += 1
-            case state if state is State.MISSED or execution.left_out:
+            case state if state is State.MISSED or execution.counts_as_missed:
                 minute.missed += execution.count
             case State.SKIPPED:
                 minute.skipped += execution.count
             case _:
                 minute.failed += 1
                 minute.killed += execution.state is State.KILLED
-        if deleted_until is not None and deleted(execution, deleted_until):
+        if deleted_until is not None and is_deleted_until(execution, deleted_until):
             return
-        if execution.state in BAD or execution.left_out:
+        if execution.state in PROBLEM_STATES or execution.counts_as_missed:
             known = self._problems.get(execution.job)
             if known is None or _end_time(known) <= end:
                 self._problems[execution.job] = execution
-            if len(self._problems) > MAX_PROBLEMS:
+            if len(self._problems) > MAX_PROBLEM_JOBS:
                 del self._problems[min(self._problems.values(), key=_end_time).job]
 
-    def _minute_at(self, time: TimeNs) -> Minute | None:
+    def _minute_at(self, time: TimeNs) -> MinuteTally | None:
         """Return the minute that includes this time; None if the time is too old, or in the future because of a wrong
         clock."""
         number, last = time // MINUTE, self._now() // MINUTE
         if not last - _RING_MINUTES < number <= last + 1:
             return None
         if self._ring[number % _RING_MINUTES].number != number:
-            self._ring[number % _RING_MINUTES] = Minute(number)
+            self._ring[number % _RING_MINUTES] = MinuteTally(number)
         return self._ring[number % _RING_MINUTES]
 
 

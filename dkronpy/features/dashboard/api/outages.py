@@ -10,26 +10,32 @@ from typing import Final, NamedTuple
 import msgspec
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.job_json import NEVER, unhurried
-from dkronpy.api.base.shapes import JobProblem, Timestamp
-from dkronpy.core.model.outage import Outage, Problem, Urgency
-from dkronpy.core.values.times import rfc3339
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.job_json import NEVER, cooperatively
+from dkronpy.api.base.schemas import JobProblem, Timestamp
+from dkronpy.core.model.outage import Outage, OutageKind, Urgency
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.alerts.api.silences import SilenceCache, SilenceShape, silence_shape
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.api.scope import AlertScope
+from dkronpy.features.alerts.api.silences import SilenceCache, SilenceSchema, describe_silence
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.storage.catalog.chains import blockers, jobs_below
+from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Change
+from dkronpy.storage.catalog.mirror import RecordChange
 
-_SEVERITY_RANKS: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
+_SEVERITY_RANKS: Final = {
+    OutageKind.FAILED: 0,
+    OutageKind.MISSED: 0,
+    OutageKind.LATE: 1,
+    OutageKind.LONG: 1,
+    OutageKind.UNUSUAL: 2,
+}
 """The most severe problems have the lowest ranks."""
 _JOBS_PER_TURN: Final = 50
 """For how many jobs the ancestors are searched before other tasks get a turn."""
 
 
-class OutageShape(msgspec.Struct, frozen=True, gc=False):
+class OutageSchema(msgspec.Struct, frozen=True, gc=False):
     """A job that does not work."""
 
     job: str
@@ -42,7 +48,7 @@ class OutageShape(msgspec.Struct, frozen=True, gc=False):
     detail: str
     blocked: bool
     """Whether it only waits for a broken job above it, and so has no run."""
-    silence: SilenceShape | None
+    silence: SilenceSchema | None
     """The active silence that covers the job for all channels, preferably an acknowledgement."""
     flapping: bool
     """Whether the job keeps failing and recovering."""
@@ -61,25 +67,25 @@ class _BrokenJob(NamedTuple):
     blocks: int
 
 
-Order = Callable[[_BrokenJob], tuple[int | str, ...]]
+SortKey = Callable[[_BrokenJob], tuple[int | str, ...]]
 """A key to sort broken jobs by."""
 
 
-def latest(broken: _BrokenJob) -> tuple[int | str, ...]:
+def latest_first(broken: _BrokenJob) -> tuple[int | str, ...]:
     return -broken.outage.since, broken.job
 
 
-def gravest(broken: _BrokenJob) -> tuple[int | str, ...]:
-    return _SEVERITY_RANKS[broken.outage.problem], *latest(broken)
+def by_severity(broken: _BrokenJob) -> tuple[int | str, ...]:
+    return _SEVERITY_RANKS[broken.outage.problem], *latest_first(broken)
 
 
-def worst(broken: _BrokenJob) -> tuple[int | str, ...]:
+def by_priority(broken: _BrokenJob) -> tuple[int | str, ...]:
     severity = _SEVERITY_RANKS[broken.outage.problem]
     return not broken.urgent, broken.silence != "", severity, -broken.blocks, broken.outage.since, broken.job
 
 
-class Outages:
-    def __init__(self, context: Context, active: SilenceCache) -> None:
+class OutageLister:
+    def __init__(self, context: ApiContext, active: SilenceCache) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._blocked: Mapping[str, list[str]] | None = None
@@ -88,31 +94,33 @@ class Outages:
         self._mirror.subscribe(self._on_change, self._mirror.keys.job, self._mirror.keys.state)
         self._active = active
 
-    async def first(
-        self, order: Order, visibility: Visibility, most: int, until: TimeNs = NEVER
-    ) -> tuple[int, list[OutageShape]]:
+    async def list_first(
+        self, order: SortKey, visibility: Visibility, most: int, until: TimeNs = NEVER
+    ) -> tuple[int, list[OutageSchema]]:
         """Return the number of visible outages that began up to `until`, and the first `most` of them in this order."""
         blocked, silences, jobs = await self._blocked_jobs(), self._active.get(), visibility.jobs
         now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
         broken: list[_BrokenJob] = []
-        async for name in unhurried(list(visibility.outages)):
+        async for name in cooperatively(list(visibility.outages)):
             state = state_of(self._mirror, name)
             if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
                 continue
             urgent = jobs[name].value.notify.level is Urgency.URGENT
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
-            broken.append(_BrokenJob(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
-        scope = AlertSurroundings(self._context, visibility)
+            broken.append(
+                _BrokenJob(name, outage, silences.covering_id(name, state), state.is_flapping, urgent, blocks)
+            )
+        scope = AlertScope(self._context, visibility)
         return len(broken), [
-            OutageShape(
+            OutageSchema(
                 job=name,
                 problem=outage.problem,
-                since=rfc3339(outage.since),
+                since=format_rfc3339(outage.since),
                 count=outage.count,
                 node=outage.node,
-                detail=visibility.seen_outage(name, outage).detail,
+                detail=visibility.redact_outage(name, outage).detail,
                 blocked=outage.blocked_by != "",
-                silence=silence_shape(id, stored_silences[id].value, scope, now) if id else None,
+                silence=describe_silence(id, stored_silences[id].value, scope, now) if id else None,
                 flapping=flapping,
                 urgent=urgent,
                 blocks=blocks,
@@ -127,15 +135,15 @@ class Outages:
         mirror, changes = self._mirror, self._generation
         blocked = defaultdict[str, list[str]](list)
         dependents = {name for names in mirror.dependents.values() for name in names}
-        async for name in unhurried(dependents, _JOBS_PER_TURN):
-            for blocker in blockers(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
+        async for name in cooperatively(dependents, _JOBS_PER_TURN):
+            for blocker in find_blocking_ancestors(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
                 blocked[blocker].append(name)
         # Other tasks have run meanwhile, so the result is only cached if nothing has changed.
         if changes == self._generation:
             self._blocked = blocked
         return blocked
 
-    def _on_change(self, changes: Sequence[Change]) -> None:
-        if any(change.kind == "jobs" or jobs_below(self._mirror, change) for change in changes):
+    def _on_change(self, changes: Sequence[RecordChange]) -> None:
+        if any(change.kind == "jobs" or find_affected_descendants(self._mirror, change) for change in changes):
             self._blocked = None
             self._generation += 1

@@ -12,35 +12,35 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
 from dkronpy.api.base.access import PerVisibility, Visibility
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import (
+from dkronpy.api.base.schemas import (
     Availability,
     CheckResult,
     ExecutionState,
-    PauseShape,
+    PauseSchema,
     Timestamp,
-    pause_shape,
+    describe_pause,
     seconds_or_null,
     time_or_null,
 )
 from dkronpy.api.cluster.monitoring import HistoryCheck
 from dkronpy.api.jobs.schedules import NextFires
-from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.job import JobStatus
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.counters import usual_duration
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
-from dkronpy.features.alerts.api.silences import SilenceShape, silence_shapes
-from dkronpy.features.alerts.api.surroundings import AlertSurroundings
-from dkronpy.features.alerts.model.notification import Alarm, node_of_alarm, title_of
+from dkronpy.features.alerts.api.scope import AlertScope
+from dkronpy.features.alerts.api.silences import SilenceSchema, describe_silences
+from dkronpy.features.alerts.model.notification import Alarm, alarm_title, node_of_alarm
 from dkronpy.features.alerts.store.alarms import open_alarms
-from dkronpy.features.alerts.store.silences import Silences
-from dkronpy.features.dashboard.api.last_day import LastDay, Minute
-from dkronpy.features.dashboard.api.outages import Outages, OutageShape, latest
-from dkronpy.features.migration.store.moves import moving_jobs
+from dkronpy.features.alerts.store.silences import SilenceWriter
+from dkronpy.features.dashboard.api.last_day import LastDayCounter, MinuteTally
+from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
+from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
 
 SHOWN_MINUTES: Final = 60
@@ -48,7 +48,7 @@ SHOWN_RUNS: Final = 20
 SHOWN_OUTAGES: Final = 20
 
 
-class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
+class RunInShortSchema(msgspec.Struct, frozen=True, gc=False):
     """A summary of an execution."""
 
     id: str
@@ -71,7 +71,7 @@ class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
     """How long a successful run of the job usually takes. Only in `runs`."""
 
 
-class AlarmShape(msgspec.Struct, frozen=True):
+class AlarmSchema(msgspec.Struct, frozen=True):
     """A fault of the cluster."""
 
     name: str
@@ -84,7 +84,7 @@ class AlarmShape(msgspec.Struct, frozen=True):
     """The node that it is about, whose silences cover it. Empty if it is about none."""
 
 
-class MemberCountsShape(msgspec.Struct, frozen=True):
+class MemberCountsSchema(msgspec.Struct, frozen=True):
     """The number of nodes. `servers` and `drained` only count those that are alive."""
 
     alive: int
@@ -94,7 +94,7 @@ class MemberCountsShape(msgspec.Struct, frozen=True):
     drained: int
 
 
-class JobCountsShape(msgspec.Struct, frozen=True):
+class JobCountsSchema(msgspec.Struct, frozen=True):
     """The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since."""
 
     total: int
@@ -107,7 +107,7 @@ class JobCountsShape(msgspec.Struct, frozen=True):
     """The jobs that are being migrated from an old scheduler."""
 
 
-class InFlightCountsShape(msgspec.Struct, frozen=True):
+class InFlightCountsSchema(msgspec.Struct, frozen=True):
     """The number of executions that have not ended, by state."""
 
     running: int
@@ -115,7 +115,7 @@ class InFlightCountsShape(msgspec.Struct, frozen=True):
     queued: int
 
 
-class DayCountsShape(msgspec.Struct, frozen=True):
+class DayCountsSchema(msgspec.Struct, frozen=True):
     """How many executions ended in the last day. Includes at most 10,000 from before this server started."""
 
     success: int
@@ -126,7 +126,7 @@ class DayCountsShape(msgspec.Struct, frozen=True):
     missed: int
 
 
-class MinuteCountsShape(msgspec.Struct, frozen=True):
+class MinuteCountsSchema(msgspec.Struct, frozen=True):
     """The number of executions that ended in each of the last 60 minutes."""
 
     start: Timestamp
@@ -140,14 +140,14 @@ class MinuteCountsShape(msgspec.Struct, frozen=True):
     """The largest delay of a scheduled start, in seconds."""
 
 
-class UpcomingFireShape(msgspec.Struct, frozen=True, gc=False):
+class UpcomingFireSchema(msgspec.Struct, frozen=True, gc=False):
     """A job's next fire."""
 
     job: str
     time: Timestamp
 
 
-class OverviewShape(msgspec.Struct, frozen=True):
+class OverviewSchema(msgspec.Struct, frozen=True):
     """The cluster's health, running executions, the last day's problems, and upcoming fires."""
 
     complete: bool
@@ -165,30 +165,30 @@ class OverviewShape(msgspec.Struct, frozen=True):
     """What is wrong with this server."""
     warnings: list[str]
     """Faults that don't keep this server from working, or not yet, and that no alarm tells of."""
-    alarms: list[AlarmShape]
+    alarms: list[AlarmSchema]
     """The faults that the cluster has now, the oldest first."""
     lag: float
     """How many seconds the oldest fire has been due without being decided."""
-    pause: PauseShape
-    members: MemberCountsShape
-    jobs: JobCountsShape
-    in_flight: InFlightCountsShape
-    outages: list[OutageShape]
+    pause: PauseSchema
+    members: MemberCountsSchema
+    jobs: JobCountsSchema
+    in_flight: InFlightCountsSchema
+    outages: list[OutageSchema]
     """Up to 20 jobs that don't work, the latest outage first."""
-    silences: list[SilenceShape]
+    silences: list[SilenceSchema]
     """The silences that are not over, the oldest first."""
-    runs: list[RunInShortShape]
+    runs: list[RunInShortSchema]
     """The newest executions that have not ended."""
-    problems: list[RunInShortShape]
+    problems: list[RunInShortSchema]
     """The newest failed or missed execution of each job in the last day."""
-    day: DayCountsShape
-    minutes: MinuteCountsShape
-    upcoming: list[UpcomingFireShape]
+    day: DayCountsSchema
+    minutes: MinuteCountsSchema
+    upcoming: list[UpcomingFireSchema]
     """Each job's next fire."""
 
 
-def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UNSET) -> RunInShortShape:
-    return RunInShortShape(
+def summarize_run(execution: Execution, usual_seconds: float | UnsetType | None = UNSET) -> RunInShortSchema:
+    return RunInShortSchema(
         id=execution.id,
         job_name=execution.job,
         state=execution.state,
@@ -212,7 +212,11 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     """Serves the overview. `/v1/events?only=overview` streams the same object."""
 
     def __init__(
-        self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, outages: Outages
+        self,
+        context: ApiContext,
+        last_days: PerVisibility[LastDayCounter],
+        silences: SilenceWriter,
+        outages: OutageLister,
     ) -> None:
         super().__init__(context)
         self._last_days = last_days
@@ -221,18 +225,18 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         self._history_check = HistoryCheck(context.services.history)
         self._silences = silences
 
-    @route("GET /v1/overview", Need.VIEW, errors=[503])
-    async def overview(self, request: web.Request) -> OverviewShape:
+    @route("GET /v1/overview", Permission.VIEW, errors=[503])
+    async def overview(self, request: web.Request) -> OverviewSchema:
         """The cluster's health, running executions, the last day's problems, and upcoming fires, as this server
         sees them."""
-        return await self.body(self._context.visibility(request), whole=True)
+        return await self.build(self._context.visibility(request), whole=True)
 
-    async def body(self, visibility: Visibility, *, whole: bool = False) -> OverviewShape:
+    async def build(self, visibility: Visibility, *, whole: bool = False) -> OverviewSchema:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
         incomplete unless `whole` is set. Raises HistoryError."""
-        last_day, next_fires = self._last_days.of(visibility), self._next_fires.of(visibility)
-        reading = last_day.ready()
-        finding = next_fires.find(self._now())
+        last_day, next_fires = self._last_days.get(visibility), self._next_fires.get(visibility)
+        reading = last_day.start_loading()
+        finding = next_fires.refresh(self._now())
         checking = self._history_check.check()
         # All requests share these tasks, so a cancelled request must not cancel them.
         if whole:
@@ -242,24 +246,26 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         for task in (reading, finding, checking):
             if task.done():
                 await task  # raises the task's exception, if any
-        _, outages = await self._outages.first(latest, visibility, SHOWN_OUTAGES)
-        complete = reading.done() and next_fires.known
+        _, outages = await self._outages.list_first(latest_first, visibility, SHOWN_OUTAGES)
+        complete = reading.done() and next_fires.is_ready
         now = self._now()
         cluster, mirror = self._cluster, self._mirror
         settings = self._settings()
-        scope = AlertSurroundings(self._context, visibility)
+        scope = AlertScope(self._context, visibility)
         members = scope.members
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
         states = Counter(run.state for run in running)
         alarms = [
-            AlarmShape(name, _visible_text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
+            AlarmSchema(
+                name, _visible_text(alarm, visibility), format_rfc3339(alarm.since), alarm.by, node_of_alarm(name)
+            )
             for name, alarm in open_alarms(mirror).items()
             if scope.may_read(f"{name} {_visible_text(alarm, visibility)}")
         ]
         warnings = filter(scope.may_read, self._services.warnings())
-        return OverviewShape(
+        return OverviewSchema(
             complete=complete,
             node=settings.node_name,
             version=__version__,
@@ -267,35 +273,35 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             epoch=mirror.epoch.value.epoch if mirror.epoch is not None else 0,
             backend=str(settings.backend),
             store="ok" if mirror.healthy else "unavailable",
-            history="ok" if self._history_check.answers else "unavailable",
+            history="ok" if self._history_check.is_available else "unavailable",
             issues=[*filter(scope.may_read, self._services.faults())],
             warnings=[warning for warning in warnings if not _is_covered_by_alarm(warning, alarms)]
             + self._dependency_warnings(visibility),
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
-            pause=pause_shape(self._context.shown_pause, standby=self._context.dormant),
-            members=MemberCountsShape(
-                alive=sum(member.alive for member in members),
+            pause=describe_pause(self._context.shown_pause, standby=self._context.is_standby),
+            members=MemberCountsSchema(
+                alive=sum(member.is_alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),
                 left=sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
-                servers=sum(member.alive and member.is_server for member in members),
-                drained=sum(member.alive and member.name in mirror.drains for member in members),
+                servers=sum(member.is_alive and member.is_server for member in members),
+                drained=sum(member.is_alive and member.name in mirror.drains for member in members),
             ),
             jobs=self._count_jobs(visibility),
-            in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
+            in_flight=InFlightCountsSchema(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
             outages=outages,
-            silences=silence_shapes(self._context, self._silences, visibility),
-            runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
-            problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
-            day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _RESULT_NAMES}),
+            silences=describe_silences(self._context, self._silences, visibility),
+            runs=[summarize_run(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
+            problems=[summarize_run(run) for run in last_day.problems()[:SHOWN_RUNS]],
+            day=DayCountsSchema(**{name: sum(getattr(minute, name) for minute in day) for name in _RESULT_NAMES}),
             minutes=_to_columns(day[-SHOWN_MINUTES:]),
-            upcoming=[UpcomingFireShape(job, rfc3339(time)) for time, job in next_fires.soonest()],
+            upcoming=[UpcomingFireSchema(job, format_rfc3339(time)) for time, job in next_fires.soonest()],
         )
 
     def _dependency_warnings(self, visibility: Visibility) -> list[str]:
         """Return warnings about the visible jobs that rely on something that is missing."""
         provisions, users = self._context.provisions, self._mirror.references
-        missing = filter(self._context.surroundings_of(visibility).sees_reference, filter(provisions.lack, users))
+        missing = filter(self._context.scope_of(visibility).sees_reference, filter(provisions.describe_missing, users))
         if visibility.unlimited:
             return provisions.warnings({reference: users[reference] for reference in missing})
         return provisions.warnings({reference: visibility.jobs.keys() & users[reference] for reference in missing})
@@ -303,34 +309,34 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     def _usual_seconds(self, job: str) -> float | None:
         return seconds_or_null(usual_duration(state_of(self._mirror, job)))
 
-    def _count_jobs(self, visibility: Visibility) -> JobCountsShape:
+    def _count_jobs(self, visibility: Visibility) -> JobCountsSchema:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs, states = visibility.jobs, self._mirror.states
         failed = (name for name, entry in states.items() if entry.value.status in failing)
-        return JobCountsShape(
+        return JobCountsSchema(
             total=len(jobs),
             disabled=sum(entry.value.disabled for entry in jobs.values()),
             failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
             in_outage=len(visibility.outages),
             shadow=sum(entry.value.shadow for entry in jobs.values()),
-            moving=sum(job.name in jobs for job, _ in moving_jobs(self._mirror)),
+            moving=sum(job.name in jobs for job, _ in migrating_jobs(self._mirror)),
         )
 
 
-_RESULT_NAMES: Final = DayCountsShape.__struct_fields__
+_RESULT_NAMES: Final = DayCountsSchema.__struct_fields__
 
 
 def _visible_text(alarm: Alarm, visibility: Visibility) -> str:
     """Return an alarm's text, or only its title if the caller sees only some jobs: a title never names a job."""
-    return alarm.text if visibility.unlimited else title_of(alarm.title, alarm.text)
+    return alarm.text if visibility.unlimited else alarm_title(alarm.title, alarm.text)
 
 
-def _is_covered_by_alarm(warning: str, alarms: list[AlarmShape]) -> bool:
+def _is_covered_by_alarm(warning: str, alarms: list[AlarmSchema]) -> bool:
     """Whether an alarm's text contains the warning's statement, which is the part before its advice."""
     return any(warning.partition(": ")[0].lower() in alarm.text.lower() for alarm in alarms)
 
 
-def _to_columns(minutes: list[Minute]) -> MinuteCountsShape:
+def _to_columns(minutes: list[MinuteTally]) -> MinuteCountsSchema:
     counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _RESULT_NAMES}
     late = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
-    return MinuteCountsShape(start=rfc3339(minutes[0].number * MINUTE), late=late, **counts)
+    return MinuteCountsSchema(start=format_rfc3339(minutes[0].number * MINUTE), late=late, **counts)

@@ -16,36 +16,36 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
 from dkronpy.api.base.access import PerVisibility, Visibility
-from dkronpy.api.base.context import Context, ContextUser
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.query import FalseByDefault, QueryTime
 from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.api.runs.executions import last_lines
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.api.runs.executions import read_last_lines
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.planner.run import MAX_EXECUTIONS, Run
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, Run
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.features.dashboard.api.last_day import MINUTES, LastDay
-from dkronpy.features.dashboard.api.outages import Order, Outages, OutageShape, gravest, worst
-from dkronpy.features.dashboard.api.overview import RunInShortShape, run_shape
-from dkronpy.features.dashboard.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
+from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounter
+from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, SortKey, by_priority, by_severity
+from dkronpy.features.dashboard.api.overview import RunInShortSchema, summarize_run
+from dkronpy.features.dashboard.api.period_counts import RESULT_STATES, BucketsSchema, Period, PeriodCounter
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import Change
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.store.contract import StoreError
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 log = logging.getLogger(__name__)
 
 # ---- The jobs that don't work, and those that failed in a period and work again, each with its newest bad run.
 
-SHOWN: Final = 50
+MAX_LISTED_JOBS: Final = 50
 _MAX_READ_FAILURES: Final = 2000
 _PAGE_SUCCESSES: Final = 1000
 _FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
@@ -57,14 +57,14 @@ _MARKDOWN_PATTERN: Final = re.compile(r"^(?:[>*+-]\s+)+|\*\*|`|\[([^][]*)\]\([^(
 """Markdown's marks for lists, quotes, bold text, code and links. The group is the text of a link."""
 
 
-class BrokenJobShape(OutageShape, frozen=True):
+class BrokenJobSchema(OutageSchema, frozen=True):
     """A job that does not work, with its newest bad run."""
 
     external: bool
     """Whether the job runs elsewhere."""
     last_line: str
     """The last line of the output of `run`."""
-    run: RunInShortShape | UnsetType
+    run: RunInShortSchema | UnsetType
     owner: str
     """The job's `owner`, or else its `owner_email`."""
     notes: str
@@ -77,7 +77,7 @@ class BrokenJobShape(OutageShape, frozen=True):
     """Whether the caller may run the job, and so take or silence it."""
 
 
-class RecoveredJobShape(msgspec.Struct, frozen=True):
+class RecoveredJobSchema(msgspec.Struct, frozen=True):
     """A job that failed or did not run in the period, and is not in an outage now."""
 
     job: str
@@ -85,7 +85,7 @@ class RecoveredJobShape(msgspec.Struct, frozen=True):
     """When it worked again; null if it has not succeeded since."""
     external: bool
     """Whether the job runs elsewhere."""
-    run: RunInShortShape
+    run: RunInShortSchema
     last_line: str
     """The last line of that run's output."""
     flapping: bool
@@ -93,27 +93,29 @@ class RecoveredJobShape(msgspec.Struct, frozen=True):
 
 
 @dataclass(eq=False, repr=False)
-class Troubles(ContextUser):
+class PeriodFailures(ContextUser):
     """Finds the broken and the recovered jobs of a period. Its methods may raise HistoryError."""
 
-    _outages: Outages
+    _outages: OutageLister
 
-    async def broken(self, period: Period, order: Order, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
+    async def list_broken(
+        self, period: Period, order: SortKey, visibility: Visibility
+    ) -> tuple[int, list[BrokenJobSchema]]:
         """Return the number of ongoing outages that began before the period's end, and the first of them in `order`."""
-        count, first = await self._outages.first(order, visibility, SHOWN, period.until)
+        count, first = await self._outages.list_first(order, visibility, MAX_LISTED_JOBS, period.until)
         shown = [  # A job may have been deleted during the wait.
             (shape, stored.value, outage)
             for shape in first
             if (stored := visibility.jobs.get(shape.job)) and (outage := state_of(self._mirror, shape.job).outage)
         ]
         runs = await self._find_last_runs((job.name, outage) for _, job, outage in shown)
-        lines = await last_lines(self._context.executions, visibility, [run for run in runs if run is not None])
+        lines = await read_last_lines(self._context.executions, visibility, [run for run in runs if run is not None])
         authors = await asyncio.gather(*(self._find_author(job) for _, job, _ in shown))
         return count, [
-            BrokenJobShape(
+            BrokenJobSchema(
                 **asdict(shape),
-                external=job.external,
-                run=UNSET if run is None else run_shape(run),
+                external=job.is_external,
+                run=UNSET if run is None else summarize_run(run),
                 last_line="" if run is None else lines[run.key],
                 owner=job.owner or job.owner_email,
                 notes=_first_line(job.notes),
@@ -129,12 +131,12 @@ class Troubles(ContextUser):
         if not self._mirror.healthy:
             return ""
         try:
-            return await self._catalog.jobs.author(job)
+            return await self._catalog.jobs.find_author(job)
         except StoreError as error:
             log.warning("can't read who changed the job: %s", error, extra={"job": job.name})
             return ""
 
-    async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobShape], bool]:
+    async def list_recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobSchema], bool]:
         """Return the recovered jobs with the latest failures, and whether all failures in the period were examined."""
         executions, complete = await self._context.executions.newest(
             period.query(_FAILED_STATES, visibility.names), _MAX_READ_FAILURES
@@ -153,18 +155,18 @@ class Troubles(ContextUser):
             for name, runs in failed.items()
             if name in jobs and not jobs[name].value.shadow and name not in self._mirror.outages
         ]
-        latest = heapq.nlargest(SHOWN, candidates, key=lambda runs: runs[0].group)
+        latest = heapq.nlargest(MAX_LISTED_JOBS, candidates, key=lambda runs: runs[0].group)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
         times = await asyncio.gather(*map(self._find_recovery_time, shown))
-        lines = await last_lines(self._context.executions, visibility, shown)
+        lines = await read_last_lines(self._context.executions, visibility, shown)
         return [
-            RecoveredJobShape(
+            RecoveredJobSchema(
                 job=run.job,
                 recovered=time_or_null(time),
-                external=stored.value.external,
-                run=run_shape(run),
+                external=stored.value.is_external,
+                run=summarize_run(run),
                 last_line=lines[run.key],
-                flapping=state_of(self._mirror, run.job).flaps,
+                flapping=state_of(self._mirror, run.job).is_flapping,
             )
             for run, time in zip(shown, times, strict=True)
             if (stored := jobs.get(run.job)) is not None and not (time is None and stored.value.disabled)
@@ -177,9 +179,9 @@ class Troubles(ContextUser):
         for execution in runs[:_MAX_RETRY_CHECKS]:
             if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
                 return execution
-            query = Query(job=execution.job, group=execution.group)
-            failures, _ = await self._context.executions.page(query, limit=MAX_EXECUTIONS)
-            if failures and not Run(failures).retried(execution):
+            query = ExecutionQuery(job=execution.job, group=execution.group)
+            failures, _ = await self._context.executions.page(query, limit=MAX_EXECUTIONS_PER_RUN)
+            if failures and not Run(failures).was_retried(execution):
                 return execution
         return None
 
@@ -190,20 +192,20 @@ class Troubles(ContextUser):
             (name, outage)
             for name, stored in self._mirror.states.items()
             if (outage := stored.value.outage) is not None
-            and outage.problem is Problem.MISSED
+            and outage.problem is OutageKind.MISSED
             and outage.ended >= period.since
             and outage.since <= period.until
             and visibility.sees(name)
         )
-        return dict(heapq.nlargest(SHOWN, ended, key=lambda one: one[1].last))
+        return dict(heapq.nlargest(MAX_LISTED_JOBS, ended, key=lambda one: one[1].last))
 
     async def _find_last_runs(self, outages: Iterable[tuple[str, Outage]]) -> Sequence[Execution | None]:
         return await asyncio.gather(*(self._find_last_run(name, outage) for name, outage in outages))
 
     async def _find_last_run(self, job: str, outage: Outage) -> Execution | None:
         """Return the newest run of the outage; None if the history no longer keeps it."""
-        states = None if outage.problem is Problem.UNUSUAL else _UNSUCCESSFUL_STATES
-        query = Query(job=job, states=states, until=outage.last)
+        states = None if outage.problem is OutageKind.UNUSUAL else _UNSUCCESSFUL_STATES
+        query = ExecutionQuery(job=job, states=states, until=outage.last)
         page, _ = await self._context.executions.page(query, limit=1)
         return page[0] if page else None
 
@@ -213,7 +215,7 @@ class Troubles(ContextUser):
         outage = None if state is None else state.value.outage
         if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
             return outage.ended
-        later = Query(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
+        later = ExecutionQuery(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
         newest, _ = await self._context.executions.page(later, limit=1)
         if not newest:
             return None
@@ -230,16 +232,16 @@ def _first_line(notes: str) -> str:
     """Return the first line of a text in Markdown that says something, without its marks."""
     lines = (line.strip() for line in notes.splitlines())
     line = next((line for line in lines if line.strip("=-*_") and not line.startswith(("#", "```", "~~~"))), "")
-    return one_line(_MARKDOWN_PATTERN.sub(r"\1", line), _MAX_NOTE_CHARS)
+    return to_single_line(_MARKDOWN_PATTERN.sub(r"\1", line), _MAX_NOTE_CHARS)
 
 
 # ---- GET /v1/period: what happened in a period, and what is still broken.
 
-SHARED: Final = 5.0
+CACHE_SECONDS: Final = 5.0
 """Callers share a response for this long, because each open dashboard asks every few seconds."""
 
 
-class TotalsShape(msgspec.Struct, frozen=True):
+class TotalsSchema(msgspec.Struct, frozen=True):
     """The number of executions with each result. `failed` includes those that timed out or were lost."""
 
     success: int
@@ -249,41 +251,41 @@ class TotalsShape(msgspec.Struct, frozen=True):
     skipped: int
 
 
-class PeriodShape(msgspec.Struct, frozen=True):
+class PeriodSchema(msgspec.Struct, frozen=True):
     """What happened in a period."""
 
     complete: bool
     """Whether all executions were examined. If not, some of the older failures and start delays are missing."""
     since: Timestamp
     until: Timestamp
-    total: TotalsShape
-    buckets: BucketsShape
+    total: TotalsSchema
+    buckets: BucketsSchema
     broken_count: int
     """How many jobs broke before the end of the period and still don't work."""
-    broken: list[BrokenJobShape]
+    broken: list[BrokenJobSchema]
     """Up to 50 of these jobs, the gravest and latest problems first, unless `worst_first` is set. `run` is the newest
     run with the problem. It is left out if the history no longer has it."""
-    recovered: list[RecoveredJobShape]
+    recovered: list[RecoveredJobSchema]
     """Up to 50 jobs that failed in the period and are not broken now, the latest failures first."""
 
 
 class PeriodRoutes(ContextResource, tag="cluster"):
-    def __init__(self, context: Context, last_days: PerVisibility[LastDay], outages: Outages) -> None:
+    def __init__(self, context: ApiContext, last_days: PerVisibility[LastDayCounter], outages: OutageLister) -> None:
         super().__init__(context)
         self._counter = PeriodCounter(context, last_days)
-        self._failures = Troubles(context, outages)
-        self._cache: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
+        self._failures = PeriodFailures(context, outages)
+        self._cache: dict[tuple[Period, SortKey, Visibility | None], tuple[float, asyncio.Task[PeriodSchema]]] = {}
         """The latest responses with their expiry in loop time. Callers who see everything have None in the key."""
         self._mirror.subscribe(self._on_silence_change, SILENCES)
 
-    def _on_silence_change(self, _: Sequence[Change]) -> None:
+    def _on_silence_change(self, _: Sequence[RecordChange]) -> None:
         """Drop the cache, so that users see at once what they have silenced or acknowledged."""
         self._cache.clear()
 
-    @route("GET /v1/period", Need.VIEW, errors=[503])
+    @route("GET /v1/period", Permission.VIEW, errors=[503])
     async def period(
         self, request: web.Request, since: QueryTime, until: QueryTime, worst_first: Deferred[FalseByDefault]
-    ) -> PeriodShape:
+    ) -> PeriodSchema:
         """What happened in a period, and which jobs are still broken.
 
         Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no
@@ -297,26 +299,26 @@ class PeriodRoutes(ContextResource, tag="cluster"):
             for longer."""
         period = self._resolve_period(since, until)
         visibility = self._context.visibility(request)
-        order = worst if worst_first() else gravest
+        order = by_priority if worst_first() else by_severity
         key = period, order, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
         self._cache = {other: entry for other, entry in self._cache.items() if entry[0] > now}
         if key not in self._cache:
-            self._cache[key] = now + SHARED, asyncio.create_task(self._summarize(period, order, visibility))
+            self._cache[key] = now + CACHE_SECONDS, asyncio.create_task(self._summarize(period, order, visibility))
         # Other requests may await the same task, so cancelling this request must not cancel it.
         shared = await asyncio.shield(self._cache[key][1])
-        broken = [replace(one, may_run=visibility.allows(Need.RUN, one.job)) for one in shared.broken]
+        broken = [replace(one, may_run=visibility.allows(Permission.RUN, one.job)) for one in shared.broken]
         return replace(shared, broken=broken)
 
-    async def _summarize(self, period: Period, order: Order, visibility: Visibility) -> PeriodShape:
+    async def _summarize(self, period: Period, order: SortKey, visibility: Visibility) -> PeriodSchema:
         buckets, delays_known = await self._counter.count(period, visibility)
-        broken_count, broken = await self._failures.broken(period, order, visibility)
-        recovered, failures_known = await self._failures.recovered(period, visibility)
-        return PeriodShape(
+        broken_count, broken = await self._failures.list_broken(period, order, visibility)
+        recovered, failures_known = await self._failures.list_recovered(period, visibility)
+        return PeriodSchema(
             complete=delays_known and failures_known,
-            since=rfc3339(period.since),
-            until=rfc3339(period.until),
-            total=TotalsShape(**{name: sum(getattr(buckets, name)) for name in RESULTS}),
+            since=format_rfc3339(period.since),
+            until=format_rfc3339(period.until),
+            total=TotalsSchema(**{name: sum(getattr(buckets, name)) for name in RESULT_STATES}),
             buckets=buckets,
             broken_count=broken_count,
             broken=broken,
@@ -329,7 +331,7 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         if until is None:
             until = now - now % MINUTE + MINUTE - 1
         if since is None:
-            since = max(until - until % MINUTE - MINUTES * MINUTE, 0)
+            since = max(until - until % MINUTE - MINUTES_PER_DAY * MINUTE, 0)
         if since > until:
             raise invalid(("since", "must be earlier than until, which is now by default"))
         return Period(since, until)

@@ -15,15 +15,15 @@ import msgspec
 
 from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ContextUser
-from dkronpy.api.base.shapes import Timestamp
+from dkronpy.api.base.schemas import Timestamp
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
-from dkronpy.features.dashboard.api.last_day import LastDay
+from dkronpy.features.dashboard.api.last_day import LastDayCounter
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 
-RESULTS: Final = {
+RESULT_STATES: Final = {
     "success": frozenset({State.SUCCESS}),
     "failed": frozenset({State.FAILED, State.TIMED_OUT, State.LOST}),
     "killed": frozenset({State.KILLED}),
@@ -31,7 +31,7 @@ RESULTS: Final = {
     "skipped": frozenset({State.SKIPPED}),
 }
 """The states that count as each result."""
-_RAN_STATES: Final = RESULTS["success"] | RESULTS["failed"] | RESULTS["killed"]
+_RAN_STATES: Final = RESULT_STATES["success"] | RESULT_STATES["failed"] | RESULT_STATES["killed"]
 _MAX_READ_EXECUTIONS: Final = 3000
 """The most executions whose start is examined."""
 _MAX_BUCKETS: Final = 72
@@ -56,11 +56,11 @@ class Period:
             for start in range(first, self.until + 1, step)
         ]
 
-    def query(self, states: frozenset[State], jobs: frozenset[str] | None) -> Query:
-        return Query(states=states, since=self.since, until=self.until, jobs=jobs)
+    def query(self, states: frozenset[State], jobs: frozenset[str] | None) -> ExecutionQuery:
+        return ExecutionQuery(states=states, since=self.since, until=self.until, jobs=jobs)
 
 
-class BucketsShape(msgspec.Struct, frozen=True):
+class BucketsSchema(msgspec.Struct, frozen=True):
     """The number of executions with each result in each part of a period, which lasts `seconds`. The first one begins
     at `start`, perhaps before the period."""
 
@@ -79,22 +79,22 @@ class BucketsShape(msgspec.Struct, frozen=True):
 class PeriodCounter(ContextUser):
     """Counts a period's executions in the history. `count` may raise HistoryError."""
 
-    _last_days: PerVisibility[LastDay]
+    _last_days: PerVisibility[LastDayCounter]
 
-    async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsShape, bool]:
+    async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsSchema, bool]:
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
-        last_day, jobs = self._last_days.of(visibility), visibility.names
-        await asyncio.shield(last_day.ready())
+        last_day, jobs = self._last_days.get(visibility), visibility.names
+        await asyncio.shield(last_day.start_loading())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {
-            name: await self._count_buckets(states, jobs, period, buckets) for name, states in RESULTS.items()
+            name: await self._count_buckets(states, jobs, period, buckets) for name, states in RESULT_STATES.items()
         }
         if any(columns["skipped"]) and (shadows := self._find_shadows(period, visibility)):
             counts = zip(columns["skipped"], buckets, strict=True)
             columns["skipped"] = await asyncio.gather(*(self._subtract_shadows(shadows, *count) for count in counts))
         late: list[int] = []
         for index, bucket in enumerate(buckets):
-            success, delay = last_day.due(bucket.since, bucket.until)
+            success, delay = last_day.count_due(bucket.since, bucket.until)
             columns["success"][index] = max(columns["success"][index], success)
             late.append(delay)
         first, complete = period.since - period.since % step, True
@@ -106,7 +106,7 @@ class PeriodCounter(ContextUser):
                 if execution.start_delay is not None:
                     late[index] = max(late[index], execution.start_delay)
         seconds = [round(delay / SECOND, 3) if delay >= 0 else None for delay in late]
-        return BucketsShape(start=rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
+        return BucketsSchema(start=format_rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
 
     def _find_shadows(self, period: Period, visibility: Visibility) -> dict[str, TimeNs]:
         """Return the jobs that were shadows in the period, and until when."""
@@ -124,7 +124,7 @@ class PeriodCounter(ContextUser):
                 by_end[min(until, bucket.until)].add(name)
         for until, names in by_end.items():
             skipped -= await self._services.history.count(
-                Period(bucket.since, until).query(RESULTS["skipped"], frozenset(names))
+                Period(bucket.since, until).query(RESULT_STATES["skipped"], frozenset(names))
             )
         return max(skipped, 0)  # more may have been recorded in the meantime
 

@@ -10,28 +10,34 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, forbidden
+from dkronpy.api.base.access import author_of, forbidden
 from dkronpy.api.base.describe import STRING, Doc, JsonObject
 from dkronpy.api.base.parameters import Deferred, InBody, JobName
 from dkronpy.api.base.query import Alias, InQuery, QueryTexts
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import Problem, invalid, no_job
+from dkronpy.api.base.responses import HttpError, invalid, no_job
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.units import DurationNs, parse_duration
-from dkronpy.features.migration.api.shapes import (
-    ComparisonDetailsShape,
-    ComparisonShape,
-    comparison_shape,
-    details_shape,
+from dkronpy.features.migration.api.schemas import (
+    ComparisonDetailsSchema,
+    ComparisonSchema,
+    describe_comparison,
+    describe_details,
 )
-from dkronpy.features.migration.compare.assessing import AGREED_FOR, NO_COUNTERPART, Assessment, assess, following
+from dkronpy.features.migration.compare.assessment import (
+    DEFAULT_AGREEMENT_NS,
+    NO_COUNTERPART,
+    Assessment,
+    assess,
+    assess_dependent,
+)
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import Observation
-from dkronpy.features.migration.store.comparisons import Comparisons
-from dkronpy.features.migration.store.moves import move_of, roots_of
+from dkronpy.features.migration.model.migration import Observation
+from dkronpy.features.migration.store.comparisons import ComparisonStore
+from dkronpy.features.migration.store.migrations import get_migration, root_ancestors
 
 _MAX_TIME_NS: Final = 2**63 - 1
 _MAX_NODE_CHARS: Final = 255
@@ -51,18 +57,18 @@ _LIMITS: Final[dict[str, JsonObject | None]] = {
     **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
 _ObservationsBody = Annotated[bytes, InBody(_ObservationsRequest, read_body, required=True, adjust=_LIMITS)]
-_AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=AGREED_FOR)
+_AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=DEFAULT_AGREEMENT_NS)
 _AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
 
 
 @dataclass(eq=False, repr=False)
 class ComparisonRoutes(ContextResource, tag="jobs"):
-    _comparisons: Comparisons
+    _comparisons: ComparisonStore
 
-    @route("GET /v1/comparisons", Need.VIEW, errors=[404, 503])
+    @route("GET /v1/comparisons", Permission.VIEW, errors=[404, 503])
     async def comparisons(
         self, request: web.Request, agreed_for: _AgreedFor, names: Annotated[QueryTexts, Alias("job")]
-    ) -> list[ComparisonShape]:
+    ) -> list[ComparisonSchema]:
         """How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come
         first.
 
@@ -73,21 +79,23 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
         assessments, _ = await self._assess(jobs, agreed_for())
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
-        shapes = [comparison_shape(job, move_of(self._mirror, job.name), assessments[job.name]) for job in jobs]
+        shapes = [
+            describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name]) for job in jobs
+        ]
         return shapes
 
-    @route("GET /v1/jobs/{job}/comparison", Need.VIEW, errors=[503])
+    @route("GET /v1/jobs/{job}/comparison", Permission.VIEW, errors=[503])
     async def get_comparison(
         self, request: web.Request, name: JobName, agreed_for: _AgreedFor
-    ) -> ComparisonDetailsShape:
+    ) -> ComparisonDetailsSchema:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
         job = self._require_compared(request, name)
         assessments, records = await self._assess([job], agreed_for())
-        output = self._context.visibility(request).allows(Need.OUTPUT, job.name)
-        migration = move_of(self._mirror, job.name)
-        return details_shape(job, migration, assessments[job.name], records.get(job.name), output=output)
+        output = self._context.visibility(request).allows(Permission.OUTPUT, job.name)
+        migration = get_migration(self._mirror, job.name)
+        return describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
 
-    @route("POST /v1/comparisons", Need.EDIT, errors=[404, 503, 507])
+    @route("POST /v1/comparisons", Permission.EDIT, errors=[404, 503, 507])
     async def add_observations(self, request: web.Request, body: _ObservationsBody) -> None:
         """Add what old schedulers did, from a copy of their records. Time that has been compared already is left out.
 
@@ -103,27 +111,27 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             raise invalid(("", f'{error}: send {{"observations": [...]}}, as dkron compare --log does')) from None
         for index, observation in enumerate(observations):
             job = self._require_compared(request, observation.job)
-            if not self._context.visibility(request).allows(Need.EDIT, job.name):
-                raise forbidden(Need.EDIT, job.name)
-            if move_of(self._mirror, job.name) is None:
+            if not self._context.visibility(request).allows(Permission.EDIT, job.name):
+                raise forbidden(Permission.EDIT, job.name)
+            if get_migration(self._mirror, job.name) is None:
                 raise _not_compared(job.name)
             if errors := [(f"observations.{index}.{field}", message) for field, message in _find_errors(observation)]:
                 raise invalid(*errors)
-        await self._comparisons.add(observations, copied=True)
+        await self._comparisons.add(observations, from_file=True)
         for name in dict.fromkeys(observation.job for observation in observations):
-            self._auditor.note(by(request), Action.IMPORTED, ObjectKind.JOB, name, "old runs")
+            self._auditor.record(author_of(request), AuditAction.IMPORTED, ObjectKind.JOB, name, "old runs")
 
     def _require_compared(self, request: web.Request, name: str) -> Job:
         """Return a job that has a comparison. Raises HttpError 404."""
         if not self._context.visibility(request).sees(name):
             raise no_job(name)
-        job = self._context.job(name).value
+        job = self._context.require_job(name).value
         if not self._is_compared(job):
             raise _not_compared(name)
         return job
 
     def _is_compared(self, job: Job) -> bool:
-        return job.shadow or move_of(self._mirror, job.name) is not None
+        return job.shadow or get_migration(self._mirror, job.name) is not None
 
     async def _assess(
         self, jobs: list[Job], agreed_for: DurationNs
@@ -131,19 +139,21 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         """Return each job's assessment, and the records behind it. A dependent job is assessed by its root jobs."""
         roots = {job.name: self._find_roots(job) for job in jobs}
         all_roots = {root.name: root for some in roots.values() for root in some}
-        records = await self._comparisons.records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
+        records = await self._comparisons.read_records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
         now, assessments = self._now(), dict.fromkeys(all_roots, NO_COUNTERPART)
         for name, job in all_roots.items():
-            if (migration := move_of(self._mirror, name)) is not None:
+            if (migration := get_migration(self._mirror, name)) is not None:
                 assessments[name] = assess(job, migration, records.get(name), agreed_for, now)
         dependents = {
-            job.name: following(assessments[root.name] for root in roots[job.name]) for job in jobs if job.parents
+            job.name: assess_dependent(assessments[root.name] for root in roots[job.name])
+            for job in jobs
+            if job.parents
         }
         return assessments | dependents, records
 
     def _find_roots(self, job: Job) -> list[Job]:
         """Return the job's compared ancestors that have no parents, or the job itself if it has no parents."""
-        return [root for root in roots_of(self._mirror, job) if self._is_compared(root)] if job.parents else [job]
+        return [root for root in root_ancestors(self._mirror, job) if self._is_compared(root)] if job.parents else [job]
 
 
 def _find_errors(observation: Observation) -> Iterator[tuple[str, str]]:
@@ -159,5 +169,5 @@ def _find_errors(observation: Observation) -> Iterator[tuple[str, str]]:
         yield "runs", "must have exit codes of at most 32 bits"
 
 
-def _not_compared(name: str) -> Problem:
-    return Problem(404, f"job {name!r} is not compared with an old scheduler: import it with --shadow")
+def _not_compared(name: str) -> HttpError:
+    return HttpError(404, f"job {name!r} is not compared with an old scheduler: import it with --shadow")

@@ -12,16 +12,16 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
-from dkronpy.api.base.responses import FieldError, parse_field
+from dkronpy.api.base.responses import FieldErrorSchema, parse_field
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.jobs.schedules import FireShape, description, next_fires
-from dkronpy.api.jobs.validation import checked_job, warnings_of
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
+from dkronpy.api.jobs.validation import find_warnings, validate_job
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
 
@@ -31,7 +31,7 @@ _EXAMPLE: Final = {"example": "30 2 * * * /opt/backup.sh"}
 _CrontabBody = Annotated[PastedCrontab, InBody(required=True, strict=True, adjust={"text": _EXAMPLE})]
 
 
-class CrontabLineShape(msgspec.Struct, frozen=True):
+class CrontabLineSchema(msgspec.Struct, frozen=True):
     """A line of a crontab that is neither a comment nor a variable."""
 
     number: int
@@ -41,17 +41,17 @@ class CrontabLineShape(msgspec.Struct, frozen=True):
     """The definition to create. null if the line can't be read."""
     description: str
     """Its schedule in plain English. Empty if the job is not valid."""
-    fires: list[FireShape]
+    fires: list[FireSchema]
     """Its next three fires."""
     existing: str | None
     """The job that an earlier import has made of this command. Creating another one would run it twice."""
     notes: list[str]
     """What works differently here than in cron, and likely mistakes."""
-    errors: list[FieldError]
+    errors: list[FieldErrorSchema]
     """Why the caller can't create the job like this."""
 
 
-class CrontabPreviewShape(msgspec.Struct, frozen=True):
+class CrontabPreviewSchema(msgspec.Struct, frozen=True):
     """What a crontab would become."""
 
     system: bool
@@ -61,7 +61,7 @@ class CrontabPreviewShape(msgspec.Struct, frozen=True):
     cron_question: str | None
     """Set if neither the request nor the text names the kind of cron, and a line depends on it. Ask the user, and
     repeat the request with `cron`."""
-    lines: list[CrontabLineShape]
+    lines: list[CrontabLineSchema]
 
 
 @dataclass(eq=False, repr=False)
@@ -69,8 +69,8 @@ class CrontabRoutes(ContextResource, tag="jobs"):
     _read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
     """Converts a crontab, given the existing jobs. Raises SpecError."""
 
-    @route("POST /v1/crontab/preview", Need.EDIT)
-    async def preview_crontab(self, request: web.Request, pasted: _CrontabBody) -> CrontabPreviewShape:
+    @route("POST /v1/crontab/preview", Permission.EDIT)
+    async def preview_crontab(self, request: web.Request, pasted: _CrontabBody) -> CrontabPreviewSchema:
         """The jobs that the lines of a crontab would become, without creating them.
 
         Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own
@@ -86,7 +86,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         tags: Without tags, the jobs run on every node.
         prefix: Goes before the names that the server suggests.
         names: Names to use instead, by the number of the line."""
-        parse_field("timezone", zone, pasted.timezone or "UTC")
+        parse_field("timezone", get_zone, pasted.timezone or "UTC")
         visibility = self._context.visibility(request)
         stored = [job.value for job in visibility.jobs.values()]
         system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
@@ -94,33 +94,33 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         secrets = self._context.usable_secrets(request)
         shapes = [
             self._describe_line(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
-            async for line in unhurried(lines, _LINES_PER_TURN)
+            async for line in cooperatively(lines, _LINES_PER_TURN)
         ]
-        return CrontabPreviewShape(system, cron.value, question or None, shapes)
+        return CrontabPreviewSchema(system, cron.value, question or None, shapes)
 
     def _describe_line(
         self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool
-    ) -> CrontabLineShape:
+    ) -> CrontabLineSchema:
         """Validate a line's job. The caller may use the `secrets`, and `shared` says that another line has the same
         name."""
-        shape = CrontabLineShape(
+        shape = CrontabLineSchema(
             line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, []
         )
         if line.problem:
-            return msgspec.structs.replace(shape, errors=[FieldError("", line.problem)])
+            return msgspec.structs.replace(shape, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
-            job = checked_job(line.job, now=now, secrets=secrets)
+            job = validate_job(line.job, now=now, secrets=secrets)
         except SpecError as error:
-            return msgspec.structs.replace(shape, errors=[FieldError(*each) for each in error.errors])
-        errors = [*self._context.surroundings_of(visibility).refusals(None, job)]
+            return msgspec.structs.replace(shape, errors=[FieldErrorSchema(*each) for each in error.errors])
+        errors = [*self._context.scope_of(visibility).refusals(None, job)]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
-        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in warnings_of(job)]
+        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in find_warnings(job)]
         return msgspec.structs.replace(
             shape,
-            description=description(job),
-            fires=next_fires(self._context.exclusions, job, compiled(job), now, _SHOWN_FIRES),
-            notes=[*line.notes, *self._context.provisions.lacks(job), *mistakes],
-            errors=[FieldError(*each) for each in errors],
+            description=describe_schedule(job),
+            fires=next_fires(self._context.exclusions, job, compile_schedule(job), now, _SHOWN_FIRES),
+            notes=[*line.notes, *self._context.provisions.find_missing(job), *mistakes],
+            errors=[FieldErrorSchema(*each) for each in errors],
         )

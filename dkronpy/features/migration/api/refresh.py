@@ -9,10 +9,10 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 
 
-class RefreshShape(msgspec.Struct, frozen=True):
+class RefreshSchema(msgspec.Struct, frozen=True):
     """The result of polling the old schedulers."""
 
     lacking: str
@@ -24,11 +24,11 @@ class RefreshRoutes(Resource, tag="jobs"):
     _refresh: Callable[[], Awaitable[str]]
     """Has the leader poll the old schedulers, and returns why the comparisons may be stale, or an empty text."""
 
-    @route("POST /v1/comparisons/refresh", Need.VIEW)
-    async def refresh_comparisons(self, request: web.Request) -> RefreshShape:
+    @route("POST /v1/comparisons/refresh", Permission.VIEW)
+    async def refresh_comparisons(self, request: web.Request) -> RefreshSchema:
         """Have the leader ask the old schedulers now, instead of within 30 seconds.
 
         Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one
         look."""
         # Viewers may do this, because it only brings forward a poll that the leader makes anyway, one at a time.
-        return RefreshShape(await self._refresh())
+        return RefreshSchema(await self._refresh())

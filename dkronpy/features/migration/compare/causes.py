@@ -12,17 +12,17 @@ from typing import Final
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
-from dkronpy.core.schedule.zones import DAY, Zone, zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, Zone, get_zone
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND, DurationNs, TimeNs
-from dkronpy.features.migration.compare.terms import Terms
-from dkronpy.features.migration.model.comparison import Lane, Mismatch, MismatchCause, MismatchKind
-from dkronpy.features.migration.model.move import OldScheduler
+from dkronpy.features.migration.compare.rules import MatchRules
+from dkronpy.features.migration.model.comparison import MachineComparison, Mismatch, MismatchCause, MismatchKind
+from dkronpy.features.migration.model.migration import OldScheduler
 
-REACH: Final = 26 * HOUR
+MAX_ZONE_OFFSET_NS: Final = 26 * HOUR
 """The largest difference between time zones. A fire and a run that are further apart can't belong together."""
 _MAX_SEARCH_DAYS: Final = 62
 
-OF_REASON: Final[dict[str, MismatchCause]] = {
+CAUSE_BY_REASON: Final[dict[str, MismatchCause]] = {
     Reason.OVERLAP: MismatchCause.OVERLAP,
     Reason.QUEUE_FULL: MismatchCause.OVERLAP,
     Reason.PAUSED: MismatchCause.PAUSE,
@@ -36,21 +36,21 @@ OF_REASON: Final[dict[str, MismatchCause]] = {
 
 
 @dataclass(frozen=True)
-class Detective:
+class CauseFinder:
     """Explains the unmatched fires and runs of one machine by testing which cause fits."""
 
-    terms: Terms
-    lane: Lane
+    rules: MatchRules
+    machine: MachineComparison
     node: str
 
-    def lone_fire(self, at: TimeNs) -> Mismatch:
+    def explain_unmatched_fire(self, at: TimeNs) -> Mismatch:
         """Explain a fire that the old scheduler did not run."""
         old, zone_offset = self._old_schedule, self._zone_offset(at)
         # If the old schedule has this fire in its own zone, the zones are not to blame.
         due = self._is_due(old, at)
         if zone_offset and not due and not self._fires_here(at - zone_offset):
             return self._zone_mismatch(at, MismatchKind.ONLY_HERE, zone_offset)
-        if self.terms.interval:
+        if self.rules.interval:
             cause = MismatchCause.INTERVAL if self._has_other_interval else MismatchCause.DOWN_THERE
         elif self._clock_changes(at):
             cause = MismatchCause.CLOCK_CHANGE
@@ -58,38 +58,38 @@ class Detective:
             cause = MismatchCause.DAY
         elif old is not None and not due:
             cause = MismatchCause.SCHEDULE
-        elif self.lane.matched or (due and self._old_zone is not None):
+        elif self.machine.matched or (due and self._old_zone is not None):
             cause = MismatchCause.DOWN_THERE
         else:
             cause = MismatchCause.UNKNOWN
         return Mismatch(at, MismatchKind.ONLY_HERE, cause, self.node)
 
-    def lone_run(self, at: TimeNs) -> Mismatch:
+    def explain_unmatched_run(self, at: TimeNs) -> Mismatch:
         """Explain an old run that has no fire here."""
-        job, zone_offset = self.terms.job, self._zone_offset(at)
+        job, zone_offset = self.rules.job, self._zone_offset(at)
         if job.disabled or not (job.starts_at or 0) <= at <= (job.expires_at or at):
             cause = MismatchCause.DISABLED_HERE
-        elif self.terms.move.cut and not job.shadow and job.handover is None:
+        elif self.rules.migration.cut and not job.shadow and job.handover is None:
             cause = MismatchCause.STILL_ACTIVE
-        elif self.terms.interval:
+        elif self.rules.interval:
             cause = MismatchCause.INTERVAL if self._has_other_interval else MismatchCause.UNKNOWN
-        elif zone_offset and self._fires_here(at - zone_offset + self.terms.shift):
+        elif zone_offset and self._fires_here(at - zone_offset + self.rules.shift):
             return self._zone_mismatch(at, MismatchKind.ONLY_THERE, zone_offset)
         elif self._clock_changes(at):
             cause = MismatchCause.CLOCK_CHANGE
-        elif self._fires_on_other_days(at + self.terms.shift):
+        elif self._fires_on_other_days(at + self.rules.shift):
             cause = MismatchCause.DAY
-        elif self._fires_here(at + self.terms.shift) and self.terms.shift:
+        elif self._fires_here(at + self.rules.shift) and self.rules.shift:
             cause = MismatchCause.SPREAD
-        elif self._old_fires(at) or (self._is_cron and self.lane.matched):
+        elif self._old_fires(at) or (self._is_cron and self.machine.matched):
             cause = MismatchCause.SCHEDULE  # cron has no manual runs that could explain it
         else:
             cause = MismatchCause.UNKNOWN
         return Mismatch(at, MismatchKind.ONLY_THERE, cause, self.node)
 
-    def pair(self, fire: Mismatch, run: Mismatch) -> Mismatch | None:
+    def explain_pair(self, fire: Mismatch, run: Mismatch) -> Mismatch | None:
         """Return a single mismatch if the unmatched run is the unmatched fire at an earlier or later time, or None."""
-        offset, rules = run.at - fire.at, self.terms
+        offset, rules = run.at - fire.at, self.rules
         kind = MismatchKind.LATER if offset > 0 else MismatchKind.EARLIER
         if fire.cause is MismatchCause.TIME_ZONE or run.cause is MismatchCause.TIME_ZONE:
             zone_offset = fire.offset or run.offset
@@ -98,7 +98,7 @@ class Detective:
         causes = {fire.cause, run.cause}
         if rules.interval or MismatchCause.DISABLED_HERE in causes or MismatchCause.STILL_ACTIVE in causes:
             return None
-        if abs(offset) > REACH // 2 or any(rules.times(*_nearer_span(fire.at, run.at))):
+        if abs(offset) > MAX_ZONE_OFFSET_NS // 2 or any(rules.fire_times(*_nearer_span(fire.at, run.at))):
             return None
         # The old scheduler's usual delay is not part of the offset.
         if self._is_cron and not rules.shift:
@@ -110,9 +110,11 @@ class Detective:
             cause = MismatchCause.SPREAD
         elif hours and self._is_near(offset + rules.shift, hours) and not self._schedule_explains(fire.at, run.at):
             return self._zone_mismatch(fire.at, kind, hours)
-        elif self._schedule_explains(fire.at, run.at) or abs(offset - self.lane.offset) <= 2 * SECOND:
+        elif self._schedule_explains(fire.at, run.at) or abs(offset - self.machine.offset) <= 2 * SECOND:
             cause = MismatchCause.SCHEDULE
-        elif 0 < offset + rules.shift <= rules.job.spread + rules.slack or (offset > 0 and self.lane.offset > 0):
+        elif 0 < offset + rules.shift <= rules.job.spread + rules.max_start_delay or (
+            offset > 0 and self.machine.offset > 0
+        ):
             cause = MismatchCause.RANDOM_DELAY
         else:
             cause = MismatchCause.UNKNOWN
@@ -122,12 +124,12 @@ class Detective:
 
     @cached_property
     def _own_zone(self) -> Zone | None:
-        return None if self.terms.schedule is None else self.terms.schedule.zone
+        return None if self.rules.schedule is None else self.rules.schedule.zone
 
     @cached_property
     def _old_zone(self) -> Zone | None:
         try:
-            return zone(self.lane.timezone) if self.lane.timezone else None
+            return get_zone(self.machine.timezone) if self.machine.timezone else None
         except ScheduleError:
             return None
 
@@ -138,12 +140,12 @@ class Detective:
         return (self._own_zone.to_local(at // SECOND) - self._old_zone.to_local(at // SECOND)) * SECOND
 
     def _zone_mismatch(self, at: TimeNs, kind: MismatchKind, offset: DurationNs) -> Mismatch:
-        there = self.lane.timezone if self._zone_offset(at) == offset else ""
+        there = self.machine.timezone if self._zone_offset(at) == offset else ""
         return Mismatch(at, kind, MismatchCause.TIME_ZONE, self.node, offset, there)
 
     def _clock_changes(self, at: TimeNs) -> bool:
         """Whether a side's clock skips or repeats the time around `at`."""
-        before, after = (at - HOUR - self.terms.slack) // SECOND, (at + HOUR) // SECOND
+        before, after = (at - HOUR - self.rules.max_start_delay) // SECOND, (at + HOUR) // SECOND
         zones = [timezone for timezone in (self._own_zone, self._old_zone) if timezone is not None]
         return any(timezone.to_local(after) - timezone.to_local(before) != after - before for timezone in zones)
 
@@ -151,42 +153,46 @@ class Detective:
 
     @property
     def _is_cron(self) -> bool:
-        return self.terms.move.counterpart.scheduler is OldScheduler.CRON
+        return self.rules.migration.counterpart.scheduler is OldScheduler.CRON
 
     @cached_property
     def _old_schedule(self) -> Schedule | None:
-        return self._parse_old_schedule(self.terms.move.counterpart.schedule)
+        return self._parse_old_schedule(self.rules.migration.counterpart.schedule)
 
     def _parse_old_schedule(self, text: str) -> Schedule | None:
         """Parse a schedule of the old scheduler. Return None if that scheduler has a syntax of its own."""
         timezone = self._old_zone or self._own_zone
-        if timezone is None or self.terms.move.counterpart.scheduler in (OldScheduler.SYSTEMD, OldScheduler.DSARI):
+        if timezone is None or self.rules.migration.counterpart.scheduler in (OldScheduler.SYSTEMD, OldScheduler.DSARI):
             return None
         try:
-            return parse(text, timezone.name, job=self.terms.job.name)
+            return parse(text, timezone.name, job=self.rules.job.name)
         except ScheduleError:
             return None
 
     @property
     def _has_other_interval(self) -> bool:
         """Whether the old schedule may have another interval than the job."""
-        return self._old_schedule != self.terms.schedule
+        return self._old_schedule != self.rules.schedule
 
     def _is_near(self, offset: DurationNs, expected: DurationNs) -> bool:
         """Whether an offset equals the expected one, allowing for the old scheduler's start delay."""
-        return -SECOND <= offset - expected <= self.terms.slack + (self.terms.job.spread if self.terms.random else 0)
+        return (
+            -SECOND
+            <= offset - expected
+            <= self.rules.max_start_delay + (self.rules.job.spread if self.rules.has_random_delay else 0)
+        )
 
     def _old_fires(self, at: TimeNs) -> bool:
         """Whether a run that starts at this time can be a fire of the old schedule."""
-        fire = None if self._old_schedule is None else self._old_schedule.next(at - self.terms.slack - 1)
+        fire = None if self._old_schedule is None else self._old_schedule.next(at - self.rules.max_start_delay - 1)
         return fire is not None and fire <= at + SECOND
 
     def _is_due(self, schedule: Schedule | None, fire: TimeNs) -> bool:
         """Whether a schedule has this fire of the job, apart from the job's spread."""
-        return schedule is not None and schedule.next(fire - self.terms.shift - 1) == fire - self.terms.shift
+        return schedule is not None and schedule.next(fire - self.rules.shift - 1) == fire - self.rules.shift
 
     def _fires_here(self, at: TimeNs) -> bool:
-        return any(self.terms.times(at - self.terms.slack - 1, at + SECOND))
+        return any(self.rules.fire_times(at - self.rules.max_start_delay - 1, at + SECOND))
 
     def _schedule_explains(self, fire: TimeNs, run: TimeNs) -> bool:
         """Whether the old schedule's text explains that the run is not at the time of the fire."""
@@ -194,21 +200,21 @@ class Detective:
 
     def _fires_on_other_days(self, at: TimeNs) -> bool:
         """Whether the job fires at this time of day, but not on this day."""
-        schedule = self.terms.schedule
+        schedule = self.rules.schedule
         if schedule is None or self._own_zone is None:
             return False
         local = self._own_zone.to_local(at // SECOND)
-        midnight = self._own_zone.to_utc(local - local % DAY) * SECOND
-        first = next_fire(self.terms.job, schedule, midnight - 1)
-        if first is None or self._own_zone.to_local(first // SECOND) // DAY == local // DAY:
+        midnight = self._own_zone.to_utc(local - local % DAY_SECONDS) * SECOND
+        first = next_fire(self.rules.job, schedule, midnight - 1)
+        if first is None or self._own_zone.to_local(first // SECOND) // DAY_SECONDS == local // DAY_SECONDS:
             return False
         days = range(1, _MAX_SEARCH_DAYS)
-        return any(self._fires_here(self._own_zone.to_utc(local + day * DAY) * SECOND) for day in days)
+        return any(self._fires_here(self._own_zone.to_utc(local + day * DAY_SECONDS) * SECOND) for day in days)
 
     def _is_ambiguous_day(self, at: TimeNs, *, due: bool) -> bool:
         """Whether the old schedule has this time of day, but not this day. If it names days of the month and of the
         week, schedulers disagree on whether both must match."""
-        fields = self.terms.move.counterpart.schedule.split()
+        fields = self.rules.migration.counterpart.schedule.split()
         if self._old_schedule is None or len(fields) < 5:
             return False
         *time, day, month, weekday = fields

@@ -13,28 +13,28 @@ import msgspec
 from dkronpy.core.model.job import Concurrency
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
-from dkronpy.features.migration.compare.causes import OF_REASON, REACH, Detective
-from dkronpy.features.migration.compare.terms import OwnFire, Terms
+from dkronpy.features.migration.compare.causes import CAUSE_BY_REASON, MAX_ZONE_OFFSET_NS, CauseFinder
+from dkronpy.features.migration.compare.rules import MatchRules, OwnFire
 from dkronpy.features.migration.model.comparison import (
     AwaitedResult,
+    ComparisonRemark,
     FireRole,
-    Gap,
-    Lane,
+    MachineComparison,
     Mismatch,
     MismatchCause,
     MismatchKind,
+    ObservationGap,
     OldStart,
     OpenFire,
-    Remark,
 )
-from dkronpy.features.migration.model.move import OldRun, OldScheduler
+from dkronpy.features.migration.model.migration import OldRun, OldScheduler
 
 MAX_GAPS: Final = 8
-MAX_LONE: Final = 8
-MAX_OPEN: Final = 200
+MAX_UNMATCHED: Final = 8
+MAX_OPEN_EVENTS: Final = 200
 """The most fires, and the most runs, that wait for the other side."""
-MAX_FLIGHTS: Final = 10
-FIRST_RUNS: Final = 3
+MAX_RUNS_IN_FLIGHT: Final = 10
+RUNS_COMPARED_AFTER_CUTOVER: Final = 3
 _ROUNDING_ERROR_NS: Final = MILLISECOND
 _QUEUE_POLICIES: Final = frozenset({Concurrency.QUEUE, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST})
 _NO_OVERLAP_POLICIES: Final = _QUEUE_POLICIES | {Concurrency.FORBID}
@@ -45,28 +45,28 @@ _FAILURE_REASONS: Final = frozenset(
 """The reasons for which a fire that should have run did not."""
 
 
-def note(machine: Lane, remark: Remark) -> None:
+def add_remark(machine: MachineComparison, remark: ComparisonRemark) -> None:
     machine.remarks = sorted({*machine.remarks, remark})
 
 
-class Matcher:
+class FireMatcher:
     """Updates the comparison of one machine, and collects the differences that have become certain."""
 
-    def __init__(self, rules: Terms, machine: Lane, node: str) -> None:
+    def __init__(self, rules: MatchRules, machine: MachineComparison, node: str) -> None:
         self._rules = rules
         self._machine = machine
         self._node = node
-        self._causes = Detective(rules, machine, node)
+        self._causes = CauseFinder(rules, machine, node)
         self.mismatches: list[Mismatch] = []
 
-    def begin(self, start: TimeNs) -> None:
+    def restart_at(self, start: TimeNs) -> None:
         """Continue at `start` after a period without records. Undecided fires and runs are dropped."""
         machine = self._machine
         known = min([machine.until, *(fire.at for fire in machine.fires if not fire.seen)])
         self._add_gap(known, start)
         machine.start = machine.until = start
         # Runs of the fires just before the start may still arrive, and must not count as differences.
-        earlier_fires = list(self._rules.times(start - self._rules.late, start))[-MAX_OPEN:]
+        earlier_fires = list(self._rules.fire_times(start - self._rules.max_late, start))[-MAX_OPEN_EVENTS:]
         machine.fires = [OpenFire(at, FireRole.UNRECORDED) for at in earlier_fires]
         machine.runs = []
         machine.flights = []
@@ -90,7 +90,7 @@ class Matcher:
         self._expire(until)
         machine.until = until
 
-    def differ(self, mismatch: Mismatch) -> None:
+    def add_mismatch(self, mismatch: Mismatch) -> None:
         machine = self._machine
         machine.tally.count(mismatch.kind)
         machine.differed = max(machine.differed, mismatch.at)
@@ -106,7 +106,7 @@ class Matcher:
         fire = OpenFire(own_fire.at, role, reason, nodes, overlapped=self._is_busy(own_fire.at))
         if role is FireRole.UNRECORDED:
             self._add_gap(max(machine.previous, machine.start), own_fire.at)
-        elif role is FireRole.TAKEN and machine.last_results and machine.first_runs < FIRST_RUNS:
+        elif role is FireRole.TAKEN and machine.last_results and machine.first_runs < RUNS_COMPARED_AFTER_CUTOVER:
             machine.first_runs += 1
             machine.awaited.append(AwaitedResult(own_fire.at, 0, self._node))
         elif role is FireRole.SHADOW:
@@ -117,7 +117,7 @@ class Matcher:
             if fire in machine.fires and run.node not in fire.seen:
                 machine.runs.remove(run)
                 self._match(fire, run)
-        if len(machine.fires) > MAX_OPEN:
+        if len(machine.fires) > MAX_OPEN_EVENTS:
             self._close(machine.fires.pop(0))
 
     def _role(self, own_fire: OwnFire) -> tuple[FireRole, str]:
@@ -130,12 +130,14 @@ class Matcher:
         if own_fire.reason:
             return FireRole.IDLE, own_fire.reason
         # An uploaded log may use a host name that differs from the name of the node on that machine.
-        by_name = self._node and own_fire.nodes and not rules.picks and (machine.named or not machine.copied)
+        by_name = (
+            self._node and own_fire.nodes and not rules.picks_random_nodes and (machine.named or not machine.copied)
+        )
         if by_name and self._node not in own_fire.nodes:
             return FireRole.IDLE, Reason.NO_TARGET
-        if not own_fire.shadow and rules.move.cut:
+        if not own_fire.shadow and rules.migration.cut:
             return FireRole.TAKEN, ""
-        if rules.picks and machine.absent and not machine.present:
+        if rules.picks_random_nodes and machine.absent and not machine.present:
             return FireRole.IDLE, ""
         return FireRole.SHADOW if own_fire.shadow else FireRole.BESIDE, ""
 
@@ -147,17 +149,17 @@ class Matcher:
         self._drop_ended_runs(old.started)
         if fire is not None:
             self._match(fire, run)
-        elif machine.queued and old.started - machine.ended <= self._rules.slack:
+        elif machine.queued and old.started - machine.ended <= self._rules.max_start_delay:
             # The old scheduler has queued a fire, and started it when the previous run ended.
             if self._rules.job.concurrency not in _QUEUE_POLICIES:
                 self._report(old.started, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
         else:
             machine.runs.append(run)
-            if len(machine.runs) > MAX_OPEN:
-                self._add_unmatched(self._causes.lone_run(machine.runs.pop(0).started))
+            if len(machine.runs) > MAX_OPEN_EVENTS:
+                self._add_unmatched(self._causes.explain_unmatched_run(machine.runs.pop(0).started))
         machine.queued = False
         if old.running or old.finished is not None:
-            machine.flights = [*machine.flights, run][-MAX_FLIGHTS:]
+            machine.flights = [*machine.flights, run][-MAX_RUNS_IN_FLIGHT:]
 
     def _match(self, fire: OpenFire, run: OldStart) -> None:
         if fire.role is FireRole.BESIDE:
@@ -176,22 +178,22 @@ class Matcher:
         if fire.role is FireRole.TAKEN:
             self._report(fire.at, MismatchKind.TWICE, MismatchCause.STILL_ACTIVE)
         elif fire.role is FireRole.IDLE:
-            cause = OF_REASON.get(fire.reason, MismatchCause.UNKNOWN)
+            cause = CAUSE_BY_REASON.get(fire.reason, MismatchCause.UNKNOWN)
             self._report(fire.at, MismatchKind.ONLY_THERE, cause, self._node or run.node)
         elif fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES and self._overlaps(run):
             self._report(fire.at, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
         else:
             delay = run.started - fire.at
             machine.tally.both += 1
-            if 0 < rules.move.cut < fire.at:
+            if 0 < rules.migration.cut < fire.at:
                 machine.tally.once += 1
             machine.matched = max(machine.matched, fire.at)
             least, most = machine.delays or (delay, delay)
             machine.delays = min(least, delay), max(most, delay)
             if rules.interval and delay > SECOND:
-                note(machine, Remark.INTERVAL)
-            elif rules.random:
-                note(machine, Remark.RANDOM_DELAY)
+                add_remark(machine, ComparisonRemark.INTERVAL)
+            elif rules.has_random_delay:
+                add_remark(machine, ComparisonRemark.RANDOM_DELAY)
 
     # ---- Fires and runs that have waited too long for a match.
 
@@ -199,8 +201,8 @@ class Matcher:
         """Close the fires and runs whose deadline for a match has passed at `time`, earliest deadline first."""
         machine, rules = self._machine, self._rules
         while machine.fires or machine.runs:
-            fire_due = machine.fires[0].at + rules.late if machine.fires else time + 1
-            run_due = machine.runs[0].started + rules.early if machine.runs else time + 1
+            fire_due = machine.fires[0].at + rules.max_late if machine.fires else time + 1
+            run_due = machine.runs[0].started + rules.max_early if machine.runs else time + 1
             if min(fire_due, run_due) > time:
                 break
             if fire_due <= run_due:
@@ -209,7 +211,7 @@ class Matcher:
                 started = machine.runs.pop(0).started
                 # A run on several machines is one difference.
                 machine.runs = [run for run in machine.runs if not run.node or run.started > started + SECOND // 2]
-                self._add_unmatched(self._causes.lone_run(started))
+                self._add_unmatched(self._causes.explain_unmatched_run(started))
         self._expire_unmatched(time)
         self._drop_ended_runs(time)
 
@@ -218,33 +220,33 @@ class Matcher:
         rules, machine = self._rules, self._machine
         if fire.seen:
             self._compare_nodes(fire)
-        elif fire.role is FireRole.UNRECORDED or fire.at - rules.early < machine.start:
+        elif fire.role is FireRole.UNRECORDED or fire.at - rules.max_early < machine.start:
             return
         elif fire.role is FireRole.TAKEN:
             machine.tally.once += 1
             machine.matched = max(machine.matched, fire.at)
         elif fire.role is FireRole.IDLE:
-            is_cut_over = 0 < rules.move.cut < fire.at and not rules.job.shadow
+            is_cut_over = 0 < rules.migration.cut < fire.at and not rules.job.shadow
             if is_cut_over and fire.reason in _FAILURE_REASONS and not machine.absent:
-                cause = OF_REASON.get(fire.reason, MismatchCause.UNKNOWN)
+                cause = CAUSE_BY_REASON.get(fire.reason, MismatchCause.UNKNOWN)
                 self._report(fire.at, MismatchKind.MISSED, cause, self._node)
         elif machine.absent:
             cause = MismatchCause.GONE if machine.present else MismatchCause.NODE_MISSING_THERE
             self._count_unmatched(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
         elif fire.overlapped and fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES:
-            note(machine, Remark.OVERLAP)
+            add_remark(machine, ComparisonRemark.OVERLAP)
         elif fire.overlapped:
             self._report(fire.at, MismatchKind.ONLY_HERE, MismatchCause.OVERLAP)
-        elif not (rules.late > rules.slack and fire.at <= rules.move.cut < fire.at + rules.late):
+        elif not (rules.max_late > rules.max_start_delay and fire.at <= rules.migration.cut < fire.at + rules.max_late):
             # Otherwise the old scheduler was stopped before its own time for this fire had come.
-            self._add_unmatched(self._causes.lone_fire(fire.at))
+            self._add_unmatched(self._causes.explain_unmatched_fire(fire.at))
 
     def _compare_nodes(self, fire: OpenFire) -> None:
         """Compare the machines of a fire. If they have no name in common, the sides may just call them differently."""
         if fire.role not in (FireRole.SHADOW, FireRole.BESIDE) or not fire.nodes:
             return
         here, there = set(fire.nodes), set(fire.seen)
-        if len(here) == len(there) and (self._rules.picks or here == there or here.isdisjoint(there)):
+        if len(here) == len(there) and (self._rules.picks_random_nodes or here == there or here.isdisjoint(there)):
             return
         if len(there) >= len(here):
             self._report(fire.at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, _format_nodes(there - here))
@@ -258,14 +260,14 @@ class Matcher:
         self._expire_unmatched(new.at)
         for old in sorted(machine.lone, key=lambda old: abs(old.at - new.at)):
             fire, run = (new, old) if new.kind is MismatchKind.ONLY_HERE else (old, new)
-            if old.kind is not new.kind and (pair := self._causes.pair(fire, run)) is not None:
+            if old.kind is not new.kind and (pair := self._causes.explain_pair(fire, run)) is not None:
                 machine.offset = pair.offset
                 others = (each for each in machine.lone if each is not old)
                 machine.lone = [each for each in others if not self._is_partner_unrecorded(each)]
-                self.differ(pair)
+                self.add_mismatch(pair)
                 return
         machine.lone.append(new)
-        if len(machine.lone) > MAX_LONE:
+        if len(machine.lone) > MAX_UNMATCHED:
             self._count_unmatched(machine.lone.pop(0))
 
     def _is_partner_unrecorded(self, unmatched: Mismatch) -> bool:
@@ -277,11 +279,11 @@ class Matcher:
 
     def _expire_unmatched(self, time: TimeNs) -> None:
         machine = self._machine
-        while machine.lone and machine.lone[0].at + REACH + self._rules.late < time:
+        while machine.lone and machine.lone[0].at + MAX_ZONE_OFFSET_NS + self._rules.max_late < time:
             self._count_unmatched(machine.lone.pop(0))
 
     def _count_unmatched(self, unmatched: Mismatch) -> None:
-        self.differ(unpaired(unmatched, self._rules.move.cut))
+        self.add_mismatch(classify_unmatched(unmatched, self._rules.migration.cut))
 
     # ---- The old scheduler's runs in flight.
 
@@ -309,7 +311,7 @@ class Matcher:
     def _is_busy(self, at: TimeNs) -> bool:
         """Whether a run in flight may keep the old scheduler from starting another. Cron never waits for a run."""
         machine = self._machine
-        busy = bool(machine.flights) and self._rules.move.counterpart.scheduler is not OldScheduler.CRON
+        busy = bool(machine.flights) and self._rules.migration.counterpart.scheduler is not OldScheduler.CRON
         machine.queued = machine.queued or busy
         return busy and any(old_start.started < at for old_start in machine.flights)
 
@@ -320,20 +322,20 @@ class Matcher:
     # ---- Recording mismatches and gaps.
 
     def _report(self, at: TimeNs, kind: MismatchKind, cause: MismatchCause, detail: str = "") -> None:
-        self.differ(Mismatch(at, kind, cause, self._node, detail=detail))
+        self.add_mismatch(Mismatch(at, kind, cause, self._node, detail=detail))
 
     def _add_gap(self, after: TimeNs, until: TimeNs) -> None:
         gaps = self._machine.gaps
         if gaps and gaps[-1].until >= after:
             last = gaps.pop()
-            gaps.append(Gap(until, last.length + until - last.until))
+            gaps.append(ObservationGap(until, last.length + until - last.until))
         elif until > after:
-            gaps.append(Gap(until, until - after))
+            gaps.append(ObservationGap(until, until - after))
         if len(gaps) > MAX_GAPS:
-            gaps[:2] = [Gap(gaps[1].until, gaps[0].length + gaps[1].length)]
+            gaps[:2] = [ObservationGap(gaps[1].until, gaps[0].length + gaps[1].length)]
 
 
-def unpaired(unmatched: Mismatch, cut: TimeNs) -> Mismatch:
+def classify_unmatched(unmatched: Mismatch, cut: TimeNs) -> Mismatch:
     """Return the final mismatch for an unmatched fire or run. After a rollback to the old scheduler, a fire without an
     old run has run nowhere."""
     if unmatched.kind is MismatchKind.ONLY_HERE and 0 < cut < unmatched.at:

@@ -11,22 +11,22 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from dkronpy.core.values.units import DAY
-from dkronpy.features.migration.compare.matching import note
+from dkronpy.features.migration.compare.matching import add_remark
 from dkronpy.features.migration.model.comparison import (
     AwaitedResult,
     ComparisonRecord,
+    ComparisonRemark,
     Mismatch,
     MismatchCause,
     MismatchKind,
     OutputPair,
-    Remark,
     RunDigest,
 )
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, OldRun
 
-LAST_RUNS: Final = 3
-MAX_AWAITED: Final = 10
-PATIENCE: Final = DAY
+MAX_KEPT_RESULTS: Final = 3
+MAX_AWAITED_RESULTS: Final = 10
+RESULT_TIMEOUT_NS: Final = DAY
 """How long to wait for the end of a run."""
 _DAY_AND_MONTH_NAMES: Final = "Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec"
 _TIME_PATTERN: Final = re.compile(
@@ -45,12 +45,12 @@ OwnResults = Mapping[int, Sequence[OldRun]]
 """Maps a fire time to the last finished attempt on each node of this cluster. Lost executions are left out."""
 
 
-def remember(record: ComparisonRecord, node: str, runs: Sequence[OldRun]) -> None:
+def keep_last_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun]) -> None:
     """Keep the results of the newest of these old runs."""
     machine = record.lanes[node]
     ended = [run for run in runs if not run.running and _has_result(run)]
-    digests = {digest.started: digest for digest in (*machine.last_results, *map(_digest, ended[-LAST_RUNS:]))}
-    machine.last_results = [digests[started] for started in sorted(digests)[-LAST_RUNS:]]
+    digests = {digest.started: digest for digest in (*machine.last_results, *map(_digest, ended[-MAX_KEPT_RESULTS:]))}
+    machine.last_results = [digests[started] for started in sorted(digests)[-MAX_KEPT_RESULTS:]]
     newest = max((each.last_results[-1].started for each in record.lanes.values() if each.last_results), default=0)
     if ended and ended[-1].started == newest:
         record.last_output = _comparable_tail(ended[-1].output or "")
@@ -66,7 +66,7 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
         if awaited.started and (old is None or not (old.running or _has_result(old))):
             continue
         if awaited.fire not in own or (old is not None and old.running):
-            if awaited.fire + PATIENCE > machine.until:
+            if awaited.fire + RESULT_TIMEOUT_NS > machine.until:
                 waiting.append(awaited)
             continue
         if not own[awaited.fire]:
@@ -85,20 +85,20 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
             record.outputs = OutputPair(awaited.fire, old_output, _comparable_tail(own_run.output or ""))
         timeless_checksums = {digest.timeless for digest in outputs}
         if here.timeless in timeless_checksums:
-            note(machine, Remark.OUTPUT_TIMES)
+            add_remark(machine, ComparisonRemark.OUTPUT_TIMES)
         elif old is None and (len(timeless_checksums) > 1 or len(outputs) == 1):
-            note(machine, Remark.OUTPUT_VARIES)
+            add_remark(machine, ComparisonRemark.OUTPUT_VARIES)
         else:
             yield Mismatch(awaited.fire, MismatchKind.OUTPUT, MismatchCause.ENVIRONMENT, node)
-    machine.awaited = waiting[:MAX_AWAITED]
+    machine.awaited = waiting[:MAX_AWAITED_RESULTS]
 
 
 def _comparable_tail(output: str) -> str:
     """Return the part of an output that is compared."""
-    tail = output[-OUTPUT_TAIL:]
+    tail = output[-OUTPUT_TAIL_CHARS:]
     # Logs keep neither empty lines nor the space at the ends of lines.
     lines = [line.rstrip() for line in tail.strip().splitlines() if line.strip()]
-    if len(tail) > OUTPUT_TAIL * 3 // 4:
+    if len(tail) > OUTPUT_TAIL_CHARS * 3 // 4:
         # A long output is truncated at a place that depends on its timestamps, so only its end is stable.
         lines = lines[len(lines) // 2 :][-10:]
     return "\n".join(lines)

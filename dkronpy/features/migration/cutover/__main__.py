@@ -11,17 +11,17 @@ import threading
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import ANSWERING
-from dkronpy.features.migration.cutover.answers import findings
-from dkronpy.features.migration.model.move import Question
+from dkronpy.core.model.nodes.messages import MIGRATION_REQUEST_TIMEOUT_SECONDS
+from dkronpy.features.migration.cutover.driver_calls import handle_request
+from dkronpy.features.migration.model.migration import DriverRequest
 
 
 def main() -> None:
     with os.fdopen(os.dup(sys.stdout.fileno()), "wb") as output:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # what a driver's programs print belongs in the log
         threading.Thread(target=_end_with_agent, args=[os.dup(output.fileno())], daemon=True).start()
-        request = msgspec.json.decode(sys.stdin.buffer.read(), type=Question)
-        output.write(msgspec.json.encode(findings(request)))
+        request = msgspec.json.decode(sys.stdin.buffer.read(), type=DriverRequest)
+        output.write(msgspec.json.encode(handle_request(request)))
 
 
 def _end_with_agent(output: int) -> None:
@@ -29,7 +29,7 @@ def _end_with_agent(output: int) -> None:
     can't do that itself."""
     hang_up = select.poll()
     hang_up.register(output, select.POLLHUP)
-    hang_up.poll(1000 * ANSWERING)
+    hang_up.poll(1000 * MIGRATION_REQUEST_TIMEOUT_SECONDS)
     os.killpg(os.getpid(), signal.SIGKILL)
 
 

@@ -12,7 +12,7 @@ import msgspec
 
 Json = dict[str, Any]
 
-SWITCHED: Final = "dkronpy_switched"
+CUTOVER_METADATA_KEY: Final = "dkronpy_switched"
 """The key in a Dkron job's metadata that records when the job was moved to this cluster, or back to Dkron."""
 
 _INTEGER_FIELDS: Final = ("retries", "success_count", "error_count", "group", "attempt")
@@ -23,7 +23,7 @@ class DumpError(ValueError):
     """The source can't be read, or Dkron did not write it. The message names the place."""
 
 
-class Dialect(IntEnum):
+class DkronDialect(IntEnum):
     """How a version of Dkron interprets schedules and tags."""
 
     V1 = 1
@@ -33,7 +33,7 @@ class Dialect(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Dump:
+class DkronDump:
     """Jobs in the order read, and executions by job name."""
 
     jobs: tuple[Json, ...]
@@ -42,12 +42,12 @@ class Dump:
     """The server that they were read from, if any."""
 
 
-def dialect_of(job: Json) -> Dialect:
+def detect_dialect(job: Json) -> DkronDialect:
     """Return the version that wrote a job. Dkron before 2.0 wrote no display name."""
-    return Dialect.V4 if "displayname" in job else Dialect.V1
+    return DkronDialect.V4 if "displayname" in job else DkronDialect.V1
 
 
-def from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> Dump:
+def dump_from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> DkronDump:
     """Return the records in the keys of Dkron 1.x: `<keyspace>/jobs/<job>` and
     `<keyspace>/executions/<job>/<start>-<node>`. Raises DumpError, also if there are no jobs."""
     jobs: dict[str, Json] = {}
@@ -64,13 +64,13 @@ def from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> Dump:
                 continue  # the leader and locks
     if not jobs:
         raise DumpError(f"Dkron has no jobs under {keyspace!r}: use --keyspace if it used another keyspace")
-    return Dump(
+    return DkronDump(
         tuple(jobs[name] for name in sorted(jobs)),
         {name: tuple(places[place] for place in sorted(places)) for name, places in executions.items()},
     )
 
 
-def from_documents(jobs: object, executions: object = None) -> Dump:
+def dump_from_documents(jobs: object, executions: object = None) -> DkronDump:
     """Return the records in answers of Dkron's API. `jobs` is a list of jobs, one job, or
     {"jobs": …, "executions": …}; `executions` is {job: [execution, …]}, or a list. Raises DumpError."""
     if isinstance(jobs, dict):
@@ -81,13 +81,13 @@ def from_documents(jobs: object, executions: object = None) -> Dump:
             jobs, executions = document.get("jobs"), executions or document.get("executions")
     if not isinstance(jobs, list):
         raise DumpError("jobs: must be a list of jobs, as in the answer of GET /v1/jobs, or an object with such a list")
-    return Dump(
+    return DkronDump(
         tuple(_validate_record(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
-        executions_in(executions),
+        parse_executions(executions),
     )
 
 
-def executions_in(executions: object) -> dict[str, tuple[Json, ...]]:
+def parse_executions(executions: object) -> dict[str, tuple[Json, ...]]:
     """Return executions by job, from {job: [execution, …]} or a list. Raises DumpError."""
     if isinstance(executions, list):
         executions = _group_by_job(cast("list[object]", executions))

@@ -7,25 +7,25 @@ import re
 from pathlib import Path
 from typing import Final
 
-from dkronpy.util.files.text import FormatError, decoded, read_bytes
+from dkronpy.util.files.text import FormatError, decode_text, read_bytes
 
-ODD: Final = re.compile("[\0\ud800-\udfff]")
+INVALID_CHAR_PATTERN: Final = re.compile("[\0\ud800-\udfff]")
 """Matches NUL, and the surrogates that stand for bytes that are not UTF-8."""
 _WIDE_ENCODING_BOMS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
 _BOM_PATTERN: Final = re.compile("^\ufeff+", re.MULTILINE)
 """Matches byte-order marks on any line, because files may have been concatenated."""
 
 
-def read_lines(path: Path) -> str:
+def read_source_text(path: Path) -> str:
     """Read and decode a file. Raises OSError and FormatError."""
     with path.open("rb") as file:
-        return text_of(read_bytes(file))
+        return decode_source_text(read_bytes(file))
 
 
-def text_of(data: bytes) -> str:
+def decode_source_text(data: bytes) -> str:
     """Decode a file, with uniform line ends and invalid bytes as surrogates. Raises FormatError if it is binary."""
     if data.startswith(_WIDE_ENCODING_BOMS):
-        return decoded(data)
+        return decode_text(data)
     text = re.sub("\r+\n", "\n", data.decode(errors="surrogateescape"))
     if "\n" not in text.rstrip():
         text = text.replace("\r", "\n")
@@ -38,6 +38,6 @@ def text_of(data: bytes) -> str:
 
 def check_text(text: str, what: str = "the line") -> None:
     """Raise ValueError if a part of a file has invalid bytes."""
-    if invalid := ODD.search(text):
+    if invalid := INVALID_CHAR_PATTERN.search(text):
         fault = "contains a NUL character" if invalid[0] == "\0" else "is not UTF-8"
         raise ValueError(f"{what} {fault}: save the file as text in UTF-8")

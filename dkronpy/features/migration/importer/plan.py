@@ -13,34 +13,35 @@ from enum import StrEnum
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from dkronpy.api.jobs.validation import checked_job
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.client import Client, Job, Refused
 from dkronpy.core.model import job as model
-from dkronpy.core.model.dependency import LoopError, ancestors
-from dkronpy.core.model.outage import OWNER
-from dkronpy.core.model.references import MAIL_SERVER, Reference, references
-from dkronpy.core.model.requests import Counters, parse_counters, parse_execution
-from dkronpy.core.options.executors import EXTERNAL
-from dkronpy.core.options.hidden_options import shown_options
-from dkronpy.core.planner.counters import restored
+from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.core.model.references import MAIL_SERVER, Reference, find_references
+from dkronpy.core.model.requests import BackupCounters, parse_counters, parse_execution
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.core.options.hidden_options import mask_hidden_options
+from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.found import installed
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.mapped import PLACE, Mapped
-from dkronpy.features.migration.importer.outlook import COUNT, Fire, FiresHere, with_executors
-from dkronpy.storage.catalog.provisions import Provisions
+from dkronpy.features.migration.importer.imported_job import SOURCE_METADATA_KEYS, ImportedJob
+from dkronpy.features.migration.importer.preview import PREVIEW_FIRE_COUNT, FirePreviewer, PreviewFire, check_executors
+from dkronpy.storage.catalog.resources import ClusterResources
 
-_COUNTER_FIELDS: Final = frozenset(Counters.__struct_fields__)
-_JOB_DEFAULTS: Final = model.Job(name="").document()
-JOBS_AT_ONCE: Final = 500
-RUNS_AT_ONCE: Final = 500
-BYTES_AT_ONCE: Final = 4 << 20
+_COUNTER_FIELDS: Final = frozenset(BackupCounters.__struct_fields__)
+_JOB_DEFAULTS: Final = model.Job(name="").to_document()
+MAX_JOBS_PER_REQUEST: Final = 500
+MAX_EXECUTIONS_PER_REQUEST: Final = 500
+MAX_REQUEST_BYTES: Final = 4 << 20
 
 
-class Action(StrEnum):
+class ImportAction(StrEnum):
     """How the import handles a job."""
 
     CREATED = "created"
@@ -56,32 +57,32 @@ class Action(StrEnum):
     """An earlier import created the job, and the source no longer has it. The job is not deleted."""
 
     @property
-    def done(self) -> bool:
-        return self not in (Action.KEPT, Action.REFUSED)
+    def is_successful(self) -> bool:
+        return self not in (ImportAction.KEPT, ImportAction.REFUSED)
 
 
 @dataclass(frozen=True, slots=True)
-class Fires:
+class FireComparison:
     """The next fires by the source's rules, and by the server's."""
 
-    source: Sequence[Fire]
-    here: Sequence[Fire]
+    source: Sequence[PreviewFire]
+    here: Sequence[PreviewFire]
 
 
 @dataclass(slots=True)
-class Plan:
+class ImportPlan:
     """The plan for one job, and the report on it."""
 
-    job: Mapped
-    action: Action
+    job: ImportedJob
+    action: ImportAction
     problem: str = ""
     executions: list[Json] = field(default_factory=list[Json])
     left_out: list[str] = field(default_factory=list[str])
     """Executions that can't be imported, and why."""
-    fires: Fires | None = None
+    fires: FireComparison | None = None
     differs: list[str] = field(default_factory=list[str])
     """The fields in which an existing job differs."""
-    behind: bool = False
+    has_stale_counters: bool = False
     """Whether an existing job has smaller counts or earlier times than the source."""
     definition: model.Job | None = None
     """The job as it is written, if it is created or changed."""
@@ -89,65 +90,71 @@ class Plan:
     @property
     def execution_count(self) -> int:
         """How many executions the import adds."""
-        return len(self.executions) + self.job.runs
+        return len(self.executions) + self.job.streamed_run_count
 
     @property
-    def writes(self) -> bool:
+    def needs_write(self) -> bool:
         """Whether the job or its counters have to be written."""
-        return self.action in (Action.CREATED, Action.CHANGED) or (self.action is Action.UNCHANGED and self.behind)
+        return self.action in (ImportAction.CREATED, ImportAction.CHANGED) or (
+            self.action is ImportAction.UNCHANGED and self.has_stale_counters
+        )
 
     @property
     def shadow(self) -> bool:
         return bool(self.job.document.get("shadow"))
 
     @property
-    def compared(self) -> bool:
-        return self.job.counterpart is not None and self.action in (Action.CREATED, Action.CHANGED, Action.UNCHANGED)
+    def needs_counterpart(self) -> bool:
+        return self.job.counterpart is not None and self.action in (
+            ImportAction.CREATED,
+            ImportAction.CHANGED,
+            ImportAction.UNCHANGED,
+        )
 
 
-def plans(
-    client: Client, jobs: Iterable[Mapped], stored: Mapping[str, Job], *, replace: bool, now: TimeNs
-) -> list[Plan]:
+def plan_import(
+    client: Client, jobs: Iterable[ImportedJob], stored: Mapping[str, Job], *, replace: bool, now: TimeNs
+) -> list[ImportPlan]:
     """Return a plan for each job, with its next fires, without writing anything. `stored` are the server's jobs. Jobs
     to write come first, parents before their dependents."""
     installed()  # the executors that jobs may have
-    previewer = FiresHere(client, now)
+    previewer = FirePreviewer(client, now)
     job_plans = [
         _plan_job(client, job, stored.get(job.name), previewer, replace=replace, now=now)
-        for job in with_executors(client, jobs)
+        for job in check_executors(client, jobs)
     ]
     _note_missing(client, job_plans)
     return _order_by_dependency(job_plans, stored)
 
 
-def carry_out(client: Client, job_plans: Sequence[Plan], progress: Callable[[int, int], None]) -> None:
+def execute_import(client: Client, job_plans: Sequence[ImportPlan], progress: Callable[[int, int], None]) -> None:
     """Write the jobs, their counterparts, then their executions. Calls `progress(executions written, total)`."""
-    new = [_document_to_write(plan) for plan in job_plans if plan.writes]
-    for start in range(0, len(new), JOBS_AT_ONCE):
-        client.restore(new[start : start + JOBS_AT_ONCE])
+    new = [_document_to_write(plan) for plan in job_plans if plan.needs_write]
+    for start in range(0, len(new), MAX_JOBS_PER_REQUEST):
+        client.restore(new[start : start + MAX_JOBS_PER_REQUEST])
     for plan in job_plans:
-        if plan.compared:
+        if plan.needs_counterpart:
             _set_counterpart(client, plan)
     done, total = 0, sum(len(plan.executions) for plan in job_plans)
     for plan in job_plans:
-        for batch in parts(plan.executions):
+        for batch in batch_executions(plan.executions):
             client.add_executions(plan.job.name, batch)
             done += len(batch)
             progress(done, total)
 
 
-def _document_to_write(plan: Plan) -> Json:
+def _document_to_write(plan: ImportPlan) -> Json:
     """Return the job's document. An existing job keeps the `shadow` that the server has, because it may have been
     cut over since it was read."""
-    if plan.action is Action.CREATED or "shadow" in plan.differs:
+    if plan.action is ImportAction.CREATED or "shadow" in plan.differs:
         return plan.job.document
     return {field: value for field, value in plan.job.document.items() if field != "shadow"}
 
 
-def _set_counterpart(client: Client, plan: Plan) -> None:
+def _set_counterpart(client: Client, plan: ImportPlan) -> None:
     assert plan.job.counterpart is not None, "the job is compared"
     try:
-        client.set_counterpart(plan.job.name, plan.job.counterpart.document())
+        client.set_counterpart(plan.job.name, plan.job.counterpart.to_document())
     except Refused as error:
         if error.status != 400:
             raise
@@ -155,37 +162,37 @@ def _set_counterpart(client: Client, plan: Plan) -> None:
 
 
 def _plan_job(
-    client: Client, job: Mapped, stored: Job | None, previewer: FiresHere, *, replace: bool, now: TimeNs
-) -> Plan:
+    client: Client, job: ImportedJob, stored: Job | None, previewer: FirePreviewer, *, replace: bool, now: TimeNs
+) -> ImportPlan:
     if job.problem:
-        return Plan(job, Action.REFUSED, job.problem)
+        return ImportPlan(job, ImportAction.REFUSED, job.problem)
     if stored is not None:
         job = dataclasses.replace(job, document={**job.document, **_kept_fields(job, stored)})
-    plan = Plan(job, Action.CREATED)
+    plan = ImportPlan(job, ImportAction.CREATED)
     new: model.Job | None = None
     try:
         if stored is None or not _is_written(job.document, stored):
-            new = checked_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
+            new = validate_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
         if not _COUNTER_FIELDS.isdisjoint(job.document):
-            plan.behind = _has_stale_counters(stored, parse_counters(job.document))
+            plan.has_stale_counters = _has_stale_counters(stored, parse_counters(job.document))
     except SpecError as error:
-        return Plan(job, Action.REFUSED, str(error))
+        return ImportPlan(job, ImportAction.REFUSED, str(error))
     if stored is not None:
-        plan.differs = [] if new is None else _differences(model.parse_job(stored).document(), new.document())
-        if new is not None and not plan.differs and shown_options(new, new):
+        plan.differs = [] if new is None else _differences(model.parse_job(stored).to_document(), new.to_document())
+        if new is not None and not plan.differs and mask_hidden_options(new, new):
             plan.differs = _hidden_differences(client, stored, new)
         if not plan.differs:
-            plan.action = Action.UNCHANGED
+            plan.action = ImportAction.UNCHANGED
         elif replace:
-            plan.action = Action.CHANGED
+            plan.action = ImportAction.CHANGED
         else:
-            plan.action = Action.KEPT
+            plan.action = ImportAction.KEPT
             plan.problem = _describe_conflict(job, stored, plan.differs)
-    if plan.action in (Action.CREATED, Action.CHANGED):
+    if plan.action in (ImportAction.CREATED, ImportAction.CHANGED):
         plan.definition = new
     if not job.document.get("parent_job") and not job.document.get("depends_on"):
         plan.fires = _preview_fires(job, new, previewer, now)
-    for execution in job.executions if plan.action.done else ():
+    for execution in job.executions if plan.action.is_successful else ():
         try:
             parse_execution(execution, job.name)
             plan.executions.append(execution)
@@ -194,16 +201,16 @@ def _plan_job(
     return plan
 
 
-def _note_missing(client: Client, job_plans: Iterable[Plan]) -> None:
+def _note_missing(client: Client, job_plans: Iterable[ImportPlan]) -> None:
     """Report what new jobs rely on, but the server does not have."""
     new = [(plan, plan.definition) for plan in job_plans if plan.definition is not None]
-    provisions = _fetch_resources(client, {reference for _, job in new for reference in references(job)})
+    provisions = _fetch_resources(client, {reference for _, job in new for reference in find_references(job)})
     for plan, job in new:
-        if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.lacks(job)]:
+        if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.find_missing(job)]:
             plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
 
 
-def _fetch_resources(client: Client, needed: Set[Reference]) -> Provisions:
+def _fetch_resources(client: Client, needed: Set[Reference]) -> ClusterResources:
     """Ask the server which of the needed resources exist. Resources that this user may not list count as existing."""
 
     def existing(kind: str, listing: Callable[[], Iterable[Mapping[str, Any]]]) -> set[str]:
@@ -213,7 +220,7 @@ def _fetch_resources(client: Client, needed: Set[Reference]) -> Provisions:
         except Refused:
             return names
 
-    return Provisions(
+    return ClusterResources(
         calendars=existing("calendar", client.calendars),
         channels=existing("channel", client.channels),
         secrets=existing("secret", client.secrets),
@@ -223,27 +230,28 @@ def _fetch_resources(client: Client, needed: Set[Reference]) -> Provisions:
 
 def _can_mail_owners(client: Client) -> bool:
     try:
-        preview = client.preview_recipients({"notify": [OWNER], "owner_email": "owner@example.com"})
+        preview = client.preview_recipients({"notify": [OWNER_CHANNEL], "owner_email": "owner@example.com"})
     except Refused:
         return True
-    return any(each["channel"] == OWNER and not each["fault"] for each in preview["recipients"])
+    return any(each["channel"] == OWNER_CHANNEL and not each["fault"] for each in preview["recipients"])
 
 
-def _has_stale_counters(stored: Mapping[str, Any] | None, counters: model.JobState) -> bool:
+def _has_stale_counters(stored: Mapping[str, Any] | None, counters: JobState) -> bool:
     """Whether an import would raise the counters of an existing job. Jobs managed by a job directory are read-only."""
     if stored is None or stored["source"]:
         return False
     state = parse_counters(stored)
-    return restored(state, counters) != state
+    return restore_counters(state, counters) != state
 
 
-def _describe_conflict(job: Mapped, stored: Mapping[str, Any], fields: Sequence[str]) -> str:
+def _describe_conflict(job: ImportedJob, stored: Mapping[str, Any], fields: Sequence[str]) -> str:
     """Say how an existing job differs, and whether it may be another job of the same name."""
     differs = f"differs in {', '.join(fields)}"
     new_source, old_source = (
-        (document.get("metadata") or {}).get(PLACE[0], "").partition(", ")[0] for document in (job.document, stored)
+        (document.get("metadata") or {}).get(SOURCE_METADATA_KEYS[0], "").partition(", ")[0]
+        for document in (job.document, stored)
     )
-    recorded = stored["executor"] == EXTERNAL  # `dkron record` names its jobs as an import does
+    recorded = stored["executor"] == EXTERNAL_EXECUTOR  # `dkron record` names its jobs as an import does
     if not new_source or new_source == old_source or recorded:
         return f"exists here and {differs}: --replace changes it"
     source = f"was imported from {old_source}" if old_source else "was not imported"
@@ -251,9 +259,9 @@ def _describe_conflict(job: Mapped, stored: Mapping[str, Any], fields: Sequence[
     return f"the job with this name here {source} and {differs}: {fix}"
 
 
-def _kept_fields(job: Mapped, stored: Mapping[str, Any]) -> Json:
+def _kept_fields(job: ImportedJob, stored: Mapping[str, Any]) -> Json:
     """Return the fields that an existing job keeps."""
-    kept = {name: stored[name] for name in job.only_new if name in stored}
+    kept = {name: stored[name] for name in job.suggested_fields if name in stored}
     if job.former_config is not None and job.former_config == stored["executor_config"]:
         kept["executor_config"] = job.former_config
     return kept
@@ -280,20 +288,20 @@ def _hidden_differences(client: Client, stored: Mapping[str, Any], new: model.Jo
     except Refused as error:
         if error.status != 400:
             raise
-        return [*shown_options(new, new)]  # `apply` validates more strictly; assume that all of them differ
+        return [*mask_hidden_options(new, new)]  # `apply` validates more strictly; assume that all of them differ
     return [change["field"] for change in row["changes"]]
 
 
 def _user_metadata(metadata: Mapping[str, str] | None) -> Json:
-    return {key: value for key, value in (metadata or {}).items() if key not in PLACE}
+    return {key: value for key, value in (metadata or {}).items() if key not in SOURCE_METADATA_KEYS}
 
 
-def _order_by_dependency(job_plans: Sequence[Plan], stored: Mapping[str, Job]) -> list[Plan]:
+def _order_by_dependency(job_plans: Sequence[ImportPlan], stored: Mapping[str, Job]) -> list[ImportPlan]:
     """Return the plans with parents before their dependents. Reject jobs whose parents can't be imported."""
-    ordered: list[Plan] = []
+    ordered: list[ImportPlan] = []
     ready = set(stored)
-    waiting = [plan for plan in job_plans if plan.action.done]
-    others = [plan for plan in job_plans if not plan.action.done]
+    waiting = [plan for plan in job_plans if plan.action.is_successful]
+    others = [plan for plan in job_plans if not plan.action.is_successful]
     parents = {plan.job.name: _parents(plan.job.document) for plan in waiting}
     while wave := [plan for plan in waiting if ready.issuperset(parents[plan.job.name])]:
         ordered += wave
@@ -301,12 +309,12 @@ def _order_by_dependency(job_plans: Sequence[Plan], stored: Mapping[str, Job]) -
         waiting = [plan for plan in waiting if plan.job.name not in ready]
     missing = {plan.job.name: [name for name in parents[plan.job.name] if name not in ready] for plan in waiting}
     for plan in waiting:
-        plan.action = Action.REFUSED
+        plan.action = ImportAction.REFUSED
         field = "parent_job" if plan.job.document.get("parent_job") else "depends_on"
         try:
-            ancestors(plan.job.name, lambda name: missing.get(name, ()))
+            find_ancestors(plan.job.name, lambda name: missing.get(name, ()))
             plan.problem = f"{field}: {missing[plan.job.name][0]!r} can't be imported either"
-        except LoopError as error:
+        except DependencyLoopError as error:
             plan.problem = f"{field}: {error}"
         plan.executions = []
     return [*ordered, *waiting, *others]
@@ -316,23 +324,29 @@ def _parents(document: Json) -> Sequence[str]:
     return model.parse_job(document).parents if document.get("parent_job") or document.get("depends_on") else ()
 
 
-def _preview_fires(job: Mapped, new: model.Job | None, previewer: FiresHere, now: TimeNs) -> Fires:
-    own_fires = previewer.next(job.document, new)
-    source_fires = job.source_fires(now, COUNT) if job.source_fires else []
-    if [rfc3339(fire) for fire in source_fires] == [fire["time"] for fire in own_fires]:
-        return Fires(own_fires, own_fires)
+def _preview_fires(job: ImportedJob, new: model.Job | None, previewer: FirePreviewer, now: TimeNs) -> FireComparison:
+    own_fires = previewer.next_fires(job.document, new)
+    source_fires = job.source_fires(now, PREVIEW_FIRE_COUNT) if job.source_fires else []
+    if [format_rfc3339(fire) for fire in source_fires] == [fire["time"] for fire in own_fires]:
+        return FireComparison(own_fires, own_fires)
     zone = ZoneInfo(job.document.get("timezone") or previewer.zone)
     local_times = ((fire, datetime.fromtimestamp(fire // SECOND, zone)) for fire in source_fires)
-    return Fires([{"time": rfc3339(fire), "local": local.isoformat()} for fire, local in local_times], own_fires)
+    return FireComparison(
+        [{"time": format_rfc3339(fire), "local": local.isoformat()} for fire, local in local_times], own_fires
+    )
 
 
-def parts(executions: Iterable[Json]) -> Iterator[list[Json]]:
+def batch_executions(executions: Iterable[Json]) -> Iterator[list[Json]]:
     """Yield batches of executions that fit in one request each. No batch has two chunks of the same output."""
     batch: list[Json] = []
     size = 0
     for execution in executions:
         length = len(json.dumps(execution))
-        full = len(batch) == RUNS_AT_ONCE or size + length > BYTES_AT_ONCE or execution.get("output_offset")
+        full = (
+            len(batch) == MAX_EXECUTIONS_PER_REQUEST
+            or size + length > MAX_REQUEST_BYTES
+            or execution.get("output_offset")
+        )
         if batch and full:
             yield batch
             batch = []

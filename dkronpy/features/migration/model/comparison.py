@@ -73,7 +73,7 @@ class Mismatch(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The nodes, time zone or exit codes to name in the message for users."""
 
 
-class Remark(StrEnum):
+class ComparisonRemark(StrEnum):
     """An observation that is shown to the user, but doesn't count as a difference."""
 
     INTERVAL = "interval"
@@ -83,7 +83,7 @@ class Remark(StrEnum):
     OUTPUT_VARIES = "output_varies"
 
 
-class Tally(msgspec.Struct, omit_defaults=True):
+class ComparisonCounts(msgspec.Struct, omit_defaults=True):
     """Counts agreements and differences. The fields from `only_there` on are named after `MismatchKind`."""
 
     both: int = 0
@@ -164,7 +164,7 @@ class RunDigest(msgspec.Struct, frozen=True, gc=False, array_like=True):
     timeless: int | None
 
 
-class Gap(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class ObservationGap(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A period that ends at `until`, for which one of the sides has no records."""
 
     until: TimeNs
@@ -174,12 +174,12 @@ class Gap(msgspec.Struct, frozen=True, gc=False, array_like=True):
 # ---- The record.
 
 
-class Lane(msgspec.Struct, omit_defaults=True):
+class MachineComparison(msgspec.Struct, omit_defaults=True):
     """The comparison with the old scheduler of one machine, up to `until`. The records have no gap since `start`."""
 
     until: TimeNs
     start: TimeNs = 0
-    gaps: list[Gap] = []
+    gaps: list[ObservationGap] = []
     looked: TimeNs = 0
     """The time of the last observation, even if it reported a problem."""
     problem: str = ""
@@ -193,7 +193,7 @@ class Lane(msgspec.Struct, omit_defaults=True):
     named: bool = False
     """Whether a fire here has ever targeted a node with this machine's name."""
 
-    tally: Tally = msgspec.field(default_factory=Tally)
+    tally: ComparisonCounts = msgspec.field(default_factory=ComparisonCounts)
     delays: tuple[DurationNs, DurationNs] | None = None
     """The shortest and the longest start delay of the old runs that matched a fire."""
     offset: DurationNs = 0
@@ -202,7 +202,7 @@ class Lane(msgspec.Struct, omit_defaults=True):
     """The newest fire on which the sides agree."""
     differed: TimeNs = 0
     """The time of the newest difference, apart from `lone`."""
-    remarks: list[Remark] = []
+    remarks: list[ComparisonRemark] = []
 
     previous: TimeNs = 0
     """The newest fire."""
@@ -235,7 +235,7 @@ class ComparisonRecord(msgspec.Struct, omit_defaults=True):
     """The stored comparison of one job. `since` equals `Migration.since`, unless the record is out of date."""
 
     since: TimeNs
-    lanes: dict[str, Lane] = {}
+    lanes: dict[str, MachineComparison] = {}
     """The comparisons by machine name. A scheduler that spans machines, such as Kubernetes, has the key ""."""
     mismatches: list[Mismatch] = []
     """The newest differences on all machines, oldest first."""

@@ -7,11 +7,11 @@ from typing import Annotated, Any, Final, NamedTuple
 from pydantic import AfterValidator, Field
 
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import CHOICE, Key, Text, Texts, Value
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.core.values.fields import CHOICE, MapKey, Text, TextMap, Value
+from dkronpy.features.migration.model.migration import CronKind
 
 MAX_LINES: Final = 1000
-MAX_LINE: Final = 4000
+MAX_LINE_CHARS: Final = 4000
 
 
 def _normalize_text(text: str) -> str:
@@ -20,8 +20,8 @@ def _normalize_text(text: str) -> str:
     if len(lines) > MAX_LINES:
         raise ValueError(f"has more than {MAX_LINES} lines: paste it in parts, or use dkron import crontab")
     for number, line in enumerate(lines, 1):
-        if len(line) > MAX_LINE:
-            raise ValueError(f"line {number} has more than {MAX_LINE} characters: put its command into a script")
+        if len(line) > MAX_LINE_CHARS:
+            raise ValueError(f"line {number} has more than {MAX_LINE_CHARS} characters: put its command into a script")
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -35,10 +35,10 @@ class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
     cron: Annotated[CronKind, CHOICE] | None = None
     user: Text = ""
     timezone: Text = ""
-    tags: Texts = {}
+    tags: TextMap = {}
     owner: Text = ""
     prefix: Text = ""
-    names: Annotated[dict[Key, Text], Field(max_length=MAX_LINES)] = {}
+    names: Annotated[dict[MapKey, Text], Field(max_length=MAX_LINES)] = {}
 
 
 class PastedLine(NamedTuple):

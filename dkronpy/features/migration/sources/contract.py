@@ -9,29 +9,29 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from importlib import import_module
 
-from dkronpy.features.migration.model.move import Observation, OldScheduler, Subject, Switched
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldScheduler
 
 
-class Driver(ABC):
+class SchedulerDriver(ABC):
     """Observes, stops and resumes the jobs of one kind of scheduler. Methods block for a few seconds at most, and
     return one result for each subject, in order. Expected failures are part of the result, not exceptions."""
 
     @abstractmethod
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         """Return the runs that each job's counterpart has started after the subject's `since`."""
 
     @abstractmethod
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         """Return an observation for each job and machine in a copy of the scheduler's log. `timezone` applies to times
         without a zone. Raises ValueError, which says what the file should be."""
 
     @abstractmethod
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         """Return whether `cut_over` would work at once, and change nothing. The job doesn't run during a cutover, so
         report anything that would delay the cutover as `waiting`."""
 
     @abstractmethod
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         """Stop the counterparts, or resume them if `active` is set. Meanwhile, fires after a subject's `since` wait.
 
         The caller may die at any point and repeat the call much later. So continue from any state, and return a cutover
@@ -39,6 +39,6 @@ class Driver(ABC):
         the job's runs must not overlap, a stop is only complete when no old run is in flight."""
 
 
-def driver_of(scheduler: OldScheduler) -> Driver:
-    driver: Driver = import_module(f"{__package__}.{scheduler}.driver").DRIVER
+def load_driver(scheduler: OldScheduler) -> SchedulerDriver:
+    driver: SchedulerDriver = import_module(f"{__package__}.{scheduler}.driver").DRIVER
     return driver

@@ -11,14 +11,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.names import Names
-from dkronpy.core.schedule.parser import interval_of
+from dkronpy.core.model.names import UniqueNameGenerator
+from dkronpy.core.schedule.parser import parse_interval
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.lines import check_text, read_lines
-from dkronpy.features.migration.importer.machines import HERE, Machine
-from dkronpy.features.migration.importer.mapped import JobDraft, Mapped, shell_line
-from dkronpy.features.migration.sources.cron.lines import legible
+from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, build_shell_config
+from dkronpy.features.migration.importer.lines import check_text, read_source_text
+from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, SourceMachine
+from dkronpy.features.migration.sources.cron.lines import sanitize_comment
 from dkronpy.util.files.text import FormatError
 
 _COMMAND_KEY_PATTERN: Final = re.compile(r"command\[([^\]]+)\]")
@@ -44,7 +44,7 @@ class _NrpeLine(NamedTuple):
     problem: str = ""
 
 
-class Options(NamedTuple):
+class NrpeImportOptions(NamedTuple):
     """The user's options. `schedule` applies to every check: NRPE has no schedules, because Nagios calls it."""
 
     schedule: str
@@ -52,26 +52,30 @@ class Options(NamedTuple):
     concurrency_group: str = ""
 
 
-def read_nrpe(path: Path, options: Options, warn: Callable[[str], None] = lambda _: None) -> list[Mapped]:
+def read_nrpe(
+    path: Path, options: NrpeImportOptions, warn: Callable[[str], None] = lambda _: None
+) -> list[ImportedJob]:
     """Return the checks in a file and the files that it includes. Call `warn` for each unreadable include and unknown
     setting. An invalid line becomes a job with a problem.
 
     Raises OSError, and ValueError, which names the line."""
     copy = _COPIED_PATH_PATTERN.fullmatch(os.path.abspath(path))
-    lines = list(_read_with_includes(path, Machine(Path(copy[1])) if copy else HERE, (), warn))
+    lines = list(_read_with_includes(path, SourceMachine(Path(copy[1])) if copy else LOCAL_MACHINE, (), warn))
     settings = {line.key: line for line in lines if line.key in _USED_SETTINGS and line.value}
     checks = {match[1]: line for line in lines if (match := _COMMAND_KEY_PATTERN.fullmatch(line.key))}
     for line in lines:
         known = line.key in _KNOWN_SETTINGS or line.key.startswith("ssl_") or _COMMAND_KEY_PATTERN.fullmatch(line.key)
         if line.key and not known:
             warn(f"{line.place}: NRPE knows no setting {line.key[:60]!r}, so it is left out")
-    names = Names(options.prefix)
+    names = UniqueNameGenerator(options.prefix)
     common = _build_common_config(settings)
-    jobs = [_convert_check(name, line, settings, common, options, names.new(name)) for name, line in checks.items()]
+    jobs = [
+        _convert_check(name, line, settings, common, options, names.generate(name)) for name, line in checks.items()
+    ]
     for line in lines:
         if not line.key:
-            name = names.new(f"line-{line.place.rpartition(' ')[2]}")
-            jobs.append(Mapped(name, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}"))
+            name = names.generate(f"line-{line.place.rpartition(' ')[2]}")
+            jobs.append(ImportedJob(name, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}"))
     return jobs
 
 
@@ -93,21 +97,26 @@ def _build_common_config(settings: dict[str, _NrpeLine]) -> dict[str, str]:
 
 
 def _convert_check(
-    name: str, line: _NrpeLine, settings: dict[str, _NrpeLine], common: dict[str, str], options: Options, job: str
-) -> Mapped:
+    name: str,
+    line: _NrpeLine,
+    settings: dict[str, _NrpeLine],
+    common: dict[str, str],
+    options: NrpeImportOptions,
+    job: str,
+) -> ImportedJob:
     draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
     if line.problem:
-        return Mapped(job, {}, draft.origin, line.place, problem=f"{line.place}: {line.problem}")
+        return ImportedJob(job, {}, draft.origin, line.place, problem=f"{line.place}: {line.problem}")
     prefix = settings.get("command_prefix")
     command = f"{prefix.value} {line.value}" if prefix else line.value
     if any(match[1].startswith("ARG") for match in _MACRO_PATTERN.finditer(command)):
         draft.problem = (
             f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: write them into the command"
         )
-        return draft.done()
-    draft.note(ChangeKind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
+        return draft.build()
+    draft.add_change(ChangeKind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
     if command.count("$") % 2 and not command.endswith("$"):
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING,
             "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't",
         )
@@ -118,7 +127,7 @@ def _convert_check(
         "concurrency": "forbid",
         "catchup": {"policy": "latest"},
         "executor": "shell",
-        "executor_config": {**shell_line(command, {}), **common},
+        "executor_config": {**build_shell_config(command, {}), **common},
         "metadata": {"imported_from": line.place, "nrpe_command": name},
     }
     if spread := _interval(options.schedule):
@@ -127,7 +136,7 @@ def _convert_check(
         draft.document["concurrency_groups"] = [options.concurrency_group]
     if name != draft.name:
         draft.document["displayname"] = name
-    return draft.done()
+    return draft.build()
 
 
 def _interval(schedule: str) -> str:
@@ -135,19 +144,19 @@ def _interval(schedule: str) -> str:
     if not schedule.startswith("@every "):
         return ""
     try:
-        return format_duration(interval_of(schedule.removeprefix("@every ").strip()))
+        return format_duration(parse_interval(schedule.removeprefix("@every ").strip()))
     except ValueError:  # reported with the job
         return ""
 
 
 def _read_with_includes(
-    path: Path, machine: Machine, including_files: tuple[Path, ...], warn: Callable[[str], None]
+    path: Path, machine: SourceMachine, including_files: tuple[Path, ...], warn: Callable[[str], None]
 ) -> Iterator[_NrpeLine]:
     """Yield settings in order, with included files in place."""
     if path in including_files or len(including_files) >= _MAX_INCLUDE_DEPTH:
         raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*including_files, path)))}")
     try:
-        text = read_lines(machine.file(path))
+        text = read_source_text(machine.resolve(path))
     except FormatError as error:
         raise ValueError(f"{path}: {error}") from error
     for line in _parse_settings(text, path):
@@ -156,7 +165,7 @@ def _read_with_includes(
             continue
         included = path.parent / line.value
         if machine.is_copy:
-            included = machine.here(machine.there(path).parent / line.value)
+            included = machine.to_local_path(machine.to_original_path(path).parent / line.value)
         for part in _list_include_dir(included, machine) if line.key == "include_dir" else (included,):
             try:
                 yield from _read_with_includes(part, machine, (*including_files, path), warn)
@@ -186,7 +195,7 @@ def _parse_settings(text: str, path: Path) -> list[_NrpeLine]:
 
 
 def _validate_line(line: _NrpeLine) -> _NrpeLine:
-    value = legible(line.value)
+    value = sanitize_comment(line.value)
     try:
         check_text(line.key + value)
     except ValueError as error:
@@ -194,14 +203,14 @@ def _validate_line(line: _NrpeLine) -> _NrpeLine:
     return line._replace(value=value)
 
 
-def _list_include_dir(folder: Path, machine: Machine) -> list[Path]:
+def _list_include_dir(folder: Path, machine: SourceMachine) -> list[Path]:
     """Return the files of an `include_dir` in NRPE's order; the directory itself if it can't be read."""
     files: list[Path] = []
     try:
-        for path in sorted(folder / file.name for file in machine.file(folder).iterdir()):
+        for path in sorted(folder / file.name for file in machine.resolve(folder).iterdir()):
             if path.suffix == ".cfg":
-                files += [path] if machine.file(path).is_file() else []
-            elif machine.file(path).is_dir() and not path.name.startswith("."):
+                files += [path] if machine.resolve(path).is_file() else []
+            elif machine.resolve(path).is_dir() and not path.name.startswith("."):
                 files += _list_include_dir(path, machine)
     except OSError:
         return [folder]

@@ -14,26 +14,41 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
-from dkronpy.core.planner.timing.backlog import cut, owed_ranges
+from dkronpy.core.planner.timing.backlog import find_undecided_ranges, split_by_definition
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.migration.compare.doubling import runs_twice
-from dkronpy.features.migration.compare.folding import admit, fold, fold_results, is_news, needed_since, resumes_at
+from dkronpy.features.migration.compare.double_runs import runs_twice
+from dkronpy.features.migration.compare.merging import (
+    accept_observation,
+    is_worth_storing,
+    merge_observation,
+    merge_results,
+    needed_since,
+    resumes_at,
+)
 from dkronpy.features.migration.compare.results import OwnResults
-from dkronpy.features.migration.compare.terms import Terms, own_fires
-from dkronpy.features.migration.kinds import COMPARISONS, MOVES
+from dkronpy.features.migration.compare.rules import MatchRules, collect_own_fires
+from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, Move, Observation, OldRun
-from dkronpy.features.migration.store.moves import move_of, moving_jobs
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, Migration, Observation, OldRun
+from dkronpy.features.migration.store.migrations import get_migration, migrating_jobs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writing import Writer, guard
-from dkronpy.storage.history.contract import History, Query
-from dkronpy.storage.store.contract import MAX_BYTES, MOST, Entry, Guard, Put, Store, TooLarge
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writing import Writer, guard_unchanged
+from dkronpy.storage.history.contract import ExecutionQuery, History
+from dkronpy.storage.store.contract import (
+    MAX_BATCH_OPERATIONS,
+    MAX_COMMIT_BYTES,
+    CommitTooLargeError,
+    Guard,
+    Put,
+    Store,
+    StoreEntry,
+)
 
 log = logging.getLogger(__name__)
 
-STEP: Final = 1000
+MAX_FIRES_PER_BATCH: Final = 1000
 """After this many fires, other tasks of the event loop get a turn."""
 _EXECUTIONS_PER_PAGE: Final = 1000
 _MAX_GROUP_OFFSET_NS: Final = 1000
@@ -50,10 +65,12 @@ class _RecordUpdate(NamedTuple):
     put: Put
 
 
-class Comparisons(Writer):
+class ComparisonStore(Writer):
     """Caches and writes the comparison records. Its methods raise StoreError and HistoryError."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, jobs: Jobs) -> None:
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, jobs: JobRecordWriter
+    ) -> None:
         super().__init__(store, mirror, now)
         self._history = history
         self._jobs = jobs
@@ -61,7 +78,7 @@ class Comparisons(Writer):
         """The records as they were last read or written. They are never changed in place."""
         self._add_lock = asyncio.Lock()
 
-    async def records(self, names: Sequence[str] | None = None) -> dict[str, ComparisonRecord]:
+    async def read_records(self, names: Sequence[str] | None = None) -> dict[str, ComparisonRecord]:
         """Return the records of these jobs, or of all. A job has none until its old scheduler has been polled."""
         if names is None:
             self._cache = dict(self._decode_entry(entry) for entry in await self._list())
@@ -70,26 +87,26 @@ class Comparisons(Writer):
         records = {name: self._cached_record(name) for name in (self._cache if names is None else names)}
         return {name: record for name, record in records.items() if record is not None}
 
-    async def wanted_since(self) -> dict[str, TimeNs]:
+    async def read_observation_starts(self) -> dict[str, TimeNs]:
         """Return for each migrated job without parents the time after which its old runs are still needed."""
-        migrations = {job.name: migration for job, migration in moving_jobs(self._mirror) if not job.parents}
-        records = await self.records() if migrations else {}
+        migrations = {job.name: migration for job, migration in migrating_jobs(self._mirror) if not job.parents}
+        records = await self.read_records() if migrations else {}
         return {
             name: needed_since(records[name]) if name in records else migration.since
             for name, migration in migrations.items()
         }
 
-    def running_twice(self) -> list[str]:
+    def jobs_running_twice(self) -> list[str]:
         """Return the jobs that their old schedulers still run after the cutover. The result comes from cached records,
         so it is only current on the leader."""
         now = self._now()
         return [
             job.name
-            for job, migration in moving_jobs(self._mirror)
+            for job, migration in migrating_jobs(self._mirror)
             if (record := self._cached_record(job.name)) is not None and runs_twice(job, migration, record, now)
         ]
 
-    async def add(self, observations: Iterable[Observation], *, copied: bool = False) -> None:
+    async def add(self, observations: Iterable[Observation], *, from_file: bool = False) -> None:
         """Merge observations into their jobs' records. Observations may overlap or repeat. They are ignored for jobs
         that are not being migrated."""
         by_job: dict[str, list[Observation]] = {}
@@ -97,10 +114,10 @@ class Comparisons(Writer):
             by_job.setdefault(observation.job, []).append(observation)
         names = sorted(by_job)
         async with self._add_lock:
-            for first in range(0, len(names), MOST // 2):
-                batch = {name: by_job[name] for name in names[first : first + MOST // 2]}
+            for first in range(0, len(names), MAX_BATCH_OPERATIONS // 2):
+                batch = {name: by_job[name] for name in names[first : first + MAX_BATCH_OPERATIONS // 2]}
                 await self._read([name for name in batch if name not in self._cache])
-                while not await self._add(batch, copied=copied):
+                while not await self._add(batch, copied=from_file):
                     await self._read(list(batch))
 
     # ---- The store.
@@ -109,26 +126,26 @@ class Comparisons(Writer):
         """Update and store the records. Return False if another server has changed a record or a migration."""
         changed: list[_RecordUpdate] = []
         for name, observations in by_job.items():
-            migration, old = move_of(self._mirror, name), self._cached_record(name)
+            migration, old = get_migration(self._mirror, name), self._cached_record(name)
             if migration is None or (job := self._mirror.jobs[name].value).parents:
                 continue
             key = self._keys.of(COMPARISONS)(name)
-            guards = [guard(key, self._cache.get(name))]
+            guards = [guard_unchanged(key, self._cache.get(name))]
             if old is None:  # the migration must not have ended, or the record would stay for ever
-                guards.append(guard(self._keys.of(MOVES)(name), self._mirror.table(MOVES)[name]))
+                guards.append(guard_unchanged(self._keys.of(MIGRATIONS)(name), self._mirror.table(MIGRATIONS)[name]))
             # Encoding and decoding makes a deep copy. The cached record must stay unchanged in case the commit fails.
             record = ComparisonRecord(migration.since) if old is None else COMPARISONS.decode(encode(old))
             for seen in _split_into_rounds(observations):
-                accepted = [each for each in seen if admit(record, each, self._now(), copied=copied)]
+                accepted = [each for each in seen if accept_observation(record, each, self._now(), from_file=copied)]
                 await self._merge(record, job, migration, accepted)
-            if copied or is_news(old, record):
+            if copied or is_worth_storing(old, record):
                 changed.append(_RecordUpdate(name, record, guards, Put(key, encode(record))))
         while changed:
             count = _count_fitting([len(each.put.value) for each in changed])
             batch, changed = changed[:count], changed[count:]
             try:
                 revision = await self._commit([g for each in batch for g in each.guards], [each.put for each in batch])
-            except TooLarge as error:
+            except CommitTooLargeError as error:
                 log.warning("the comparison is too large to be stored: %s", error, extra={"job": batch[0].job})
                 continue
             if revision is None:
@@ -138,10 +155,10 @@ class Comparisons(Writer):
 
     def _cached_record(self, name: str) -> ComparisonRecord | None:
         """Return the job's cached record, unless it belongs to an earlier migration."""
-        cached, migration = self._cache.get(name), move_of(self._mirror, name)
+        cached, migration = self._cache.get(name), get_migration(self._mirror, name)
         return None if cached is None or migration is None or cached.value.since != migration.since else cached.value
 
-    def _decode_entry(self, entry: Entry) -> tuple[str, Versioned[ComparisonRecord]]:
+    def _decode_entry(self, entry: StoreEntry) -> tuple[str, Versioned[ComparisonRecord]]:
         name = self._keys.split(entry.key)[1]
         cached = self._cache.get(name)
         if cached is None or cached.revision != entry.revision:
@@ -156,8 +173,8 @@ class Comparisons(Writer):
             else:
                 self._cache[name] = self._decode_entry(entry)[1]
 
-    async def _list(self) -> list[Entry]:
-        entries: list[Entry] = []
+    async def _list(self) -> list[StoreEntry]:
+        entries: list[StoreEntry] = []
         while True:
             page = await self._store.list(self._keys.of(COMPARISONS)(""), after=entries[-1].key if entries else "")
             entries += page.entries
@@ -167,7 +184,7 @@ class Comparisons(Writer):
     # ---- This cluster's own executions.
 
     async def _merge(
-        self, record: ComparisonRecord, job: Job, migration: Move, observations: Sequence[Observation]
+        self, record: ComparisonRecord, job: Job, migration: Migration, observations: Sequence[Observation]
     ) -> None:
         """Merge accepted observations into the record. Each observation must be from a different machine."""
         if not observations:
@@ -176,34 +193,34 @@ class Comparisons(Writer):
         until = min(max(observation.until for observation in observations), self._decided_until(job, migration))
         revisions: list[tuple[int, Job | None]] = [(job.since, job)]
         if after < min(job.since, until):
-            revisions = [(edit.since, edit.job) for edit in await self._jobs.edits(job.name)]
-        for revision, start, end in cut([(after, until)], revisions):
-            rules = Terms(revision, migration)
+            revisions = [(edit.since, edit.job) for edit in await self._jobs.list_edits(job.name)]
+        for revision, start, end in split_by_definition([(after, until)], revisions):
+            rules = MatchRules(revision, migration)
             while start < end:
-                times = list(islice(rules.times(start, end), STEP))
-                stop = times[-1] if len(times) == STEP else end
+                times = list(islice(rules.fire_times(start, end), MAX_FIRES_PER_BATCH))
+                stop = times[-1] if len(times) == MAX_FIRES_PER_BATCH else end
                 executions: list[Execution] = []
                 if times or start == revision.since:  # just after an edit, the earlier revision may still have fired
                     executions = await self._read_executions(job.name, start, stop, min(times, default=0))
-                fires = own_fires(rules, executions, start, stop)
+                fires = collect_own_fires(rules, executions, start, stop)
                 for observation in observations:
-                    fold(record, rules, observation, fires, stop)
+                    merge_observation(record, rules, observation, fires, stop)
                 start = stop
                 await asyncio.sleep(0)
         if awaited := {awaited.fire for each in observations for awaited in record.lanes[each.node].awaited}:
             results = await self._read_results(job.name, awaited)
             for observation in observations:
-                fold_results(record, Terms(job, migration), observation, results)
+                merge_results(record, MatchRules(job, migration), observation, results)
 
-    def _decided_until(self, job: Job, migration: Move) -> TimeNs:
+    def _decided_until(self, job: Job, migration: Migration) -> TimeNs:
         """Return the time up to which all of the job's fires are decided and stored, and none still waits."""
         cursor, state = self._mirror.cursor, self._mirror.states.get(job.name)
-        in_cutover = job.waits or migration.switch is not None
+        in_cutover = job.awaits_cutover or migration.switch is not None
         if cursor is None or state is None or state.value.adopted != job.since or in_cutover:
             return 0
-        behind, now = max(cursor.value.after(job.name), state.value.decided, job.since), self._now()
-        owed = [after for after, _ in owed_ranges(job.name, cursor.value, state.value, ())]
-        undecided = next(Terms(job, migration).times(min([behind, *owed]), now), now + 1)
+        behind, now = max(cursor.value.decided_until(job.name), state.value.decided, job.since), self._now()
+        owed = [after for after, _ in find_undecided_ranges(job.name, cursor.value, state.value, ())]
+        undecided = next(MatchRules(job, migration).fire_times(min([behind, *owed]), now), now + 1)
         in_store = (stored.value for stored in self._mirror.executions.get(job.name, {}).values())
         return min([undecided, *(execution.fire for execution in in_store if _may_be_missed(execution))]) - 1
 
@@ -213,7 +230,7 @@ class Comparisons(Writer):
         # An execution enters the history before it leaves the store. Reading the store first therefore misses none.
         in_store = [stored.value for stored in self._mirror.executions.get(name, {}).values()]
         await self._history.catch_up()
-        query, cursor = Query(job=name, since=after + 1, until=until + _MAX_GROUP_OFFSET_NS), None
+        query, cursor = ExecutionQuery(job=name, since=after + 1, until=until + _MAX_GROUP_OFFSET_NS), None
         executions = {execution.key: execution for execution in in_store}
         while True:
             page = await self._history.query(query, limit=_EXECUTIONS_PER_PAGE, cursor=cursor)
@@ -221,7 +238,7 @@ class Comparisons(Writer):
             if (cursor := page.cursor) is None:
                 break
         if not any(execution.fire == first for execution in executions.values()):
-            before = await self._history.query(Query(job=name, until=after, states=_NOT_RUN_STATES), limit=1)
+            before = await self._history.query(ExecutionQuery(job=name, until=after, states=_NOT_RUN_STATES), limit=1)
             executions |= {execution.key: execution for execution in before.executions}
         return list(executions.values())
 
@@ -233,8 +250,8 @@ class Comparisons(Writer):
         for execution in sorted(executions, key=lambda execution: execution.attempt):
             if execution.trigger is Trigger.SCHEDULE and execution.fire in fires and execution.fire not in in_store:
                 last[execution.fire, execution.node] = execution
-        ended = [e for e in last.values() if e.state.final and e.state.ran and e.state is not State.LOST]
-        outputs = await self._history.outputs([e.key for e in ended], tail=4 * OUTPUT_TAIL) if ended else {}
+        ended = [e for e in last.values() if e.state.is_final and e.state.may_have_run and e.state is not State.LOST]
+        outputs = await self._history.read_tails([e.key for e in ended], tail=4 * OUTPUT_TAIL_CHARS) if ended else {}
         results: dict[int, list[OldRun]] = {fire: [] for fire, _ in last}
         for e in ended:
             text = outputs[e.key].data.decode(errors="replace") if e.key in outputs else ""
@@ -245,7 +262,7 @@ class Comparisons(Writer):
 
 
 def _may_be_missed(execution: Execution) -> bool:
-    unstarted = execution.waits or (execution.state is State.DISPATCHED and execution.attempt == 1)
+    unstarted = execution.is_waiting or (execution.state is State.DISPATCHED and execution.attempt == 1)
     return unstarted and execution.trigger is Trigger.SCHEDULE
 
 
@@ -263,7 +280,7 @@ def _split_into_rounds(observations: Sequence[Observation]) -> list[list[Observa
 
 def _count_fitting(sizes: Sequence[int]) -> int:
     """Return how many records of these sizes fit into a commit with two guards each; at least one."""
-    count, room = 1, MAX_BYTES // 2 - sizes[0]
-    while count < min(len(sizes), MOST // 3) and (room := room - sizes[count]) > 0:
+    count, room = 1, MAX_COMMIT_BYTES // 2 - sizes[0]
+    while count < min(len(sizes), MAX_BATCH_OPERATIONS // 3) and (room := room - sizes[count]) > 0:
         count += 1
     return count

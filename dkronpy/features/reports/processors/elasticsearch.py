@@ -7,14 +7,14 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from dkronpy.cluster.config.go_template import GoTime
-from dkronpy.core.options.processors import Elasticsearch, check_index, read_urls
-from dkronpy.core.values.times import rfc3339
-from dkronpy.features.alerts.messages.http import NotSent, Unreachable, send
-from dkronpy.features.reports.processors.result import Result, entry
+from dkronpy.cluster.config.go_template import TemplateTime
+from dkronpy.core.options.processors import ElasticsearchProcessorConfig, check_index, parse_urls
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.features.alerts.messages.http import DeliveryError, ReceiverUnreachableError, send_request
+from dkronpy.features.reports.processors.result import ProcessorInput, read_config_entry
 
 
-class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ElasticsearchConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An entry of `dkron-processor-elasticsearch.yml`."""
 
     url: str = "http://localhost:9200"
@@ -25,17 +25,17 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     password: str = ""
 
 
-async def store_document(options: Elasticsearch, result: Result) -> str:
+async def store_document(options: ElasticsearchProcessorConfig, result: ProcessorInput) -> str:
     """Store the document, and return a note that replaces the output. Raises DeliveryError and HistoryError."""
     execution = result.execution
-    config = await entry("elasticsearch", options.config, Cluster) if options.config else None
+    config = await read_config_entry("elasticsearch", options.config, ElasticsearchConfig) if options.config else None
     urls, index, login = options.urls, options.index, None
     if config is not None:
-        date = GoTime(execution.finished or execution.group).format(config.index_date_format)
+        date = TemplateTime(execution.finished or execution.group).format(config.index_date_format)
         try:
-            urls, index = read_urls(config.url), check_index(f"{config.index}-{date}" if date else config.index)
+            urls, index = parse_urls(config.url), check_index(f"{config.index}-{date}" if date else config.index)
         except ValueError as error:
-            raise NotSent(f"dkron-processor-elasticsearch.yml: {options.config}: {error}") from None
+            raise DeliveryError(f"dkron-processor-elasticsearch.yml: {options.config}: {error}") from None
         login = (config.username, config.password) if config.username else None
     # The fixed id makes a retry overwrite the document instead of adding another.
     path = f"/{quote(index)}/_doc/{quote(f'{execution.job}-{execution.id}', safe='')}"
@@ -44,20 +44,20 @@ async def store_document(options: Elasticsearch, result: Result) -> str:
         where = f"Elasticsearch at {parts.netloc.rpartition('@')[2]}"
         secrets = [secret for secret in (parts.password, login and login[1]) if secret]
         try:
-            await send("PUT", url + path, _stream_document(result), where, login=login, secrets=secrets)
+            await send_request("PUT", url + path, _stream_document(result), where, login=login, secrets=secrets)
             break
-        except Unreachable:
+        except ReceiverUnreachableError:
             if number == len(urls):
                 raise
     return "Output in Elasticsearch"
 
 
-async def _stream_document(result: Result) -> AsyncGenerator[bytes]:
+async def _stream_document(result: ProcessorInput) -> AsyncGenerator[bytes]:
     """Yield the JSON document in pieces, so that a long output never has to fit into memory."""
     execution = result.execution
     times = {"started_at": execution.started, "finished_at": execution.finished}
     fields = {
-        "@timestamp": rfc3339(execution.finished or execution.group),
+        "@timestamp": format_rfc3339(execution.finished or execution.group),
         "job_name": execution.job,
         "node_name": execution.node,
         "execution": execution.id,
@@ -66,7 +66,7 @@ async def _stream_document(result: Result) -> AsyncGenerator[bytes]:
         "state": execution.state,
         "success": execution.success,
         "exit_code": execution.exit_code,
-        **{name: time and rfc3339(time) for name, time in times.items()},
+        **{name: time and format_rfc3339(time) for name, time in times.items()},
     }
     yield msgspec.json.encode(fields)[:-1] + b',"output":"'
     async for text in result.text():

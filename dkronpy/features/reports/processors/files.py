@@ -10,20 +10,20 @@ from pathlib import Path
 from urllib.parse import quote
 
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.options.processors import Files
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.reports.processors.result import Result
+from dkronpy.core.options.processors import FilesProcessorConfig
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.reports.processors.result import ProcessorInput
 from dkronpy.runner.spool import sync_directory
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 
-async def write_to_file(options: Files, result: Result) -> str:
+async def write_to_file(options: FilesProcessorConfig, result: ProcessorInput) -> str:
     """Write the file and return its path, which replaces the output in the run history. The file only appears once it
     is complete and durable. Raises DeliveryError and HistoryError."""
     path = Path(options.log_dir, file_name(result.execution))
     draft = path.with_name(f".{uuid.uuid4().hex}.tmp")
     # A single thread keeps the steps in order, so the draft is removed last even if an earlier step hangs.
-    thread = Threads(f"the directory {path.parent}")
+    thread = DaemonThreadPool(f"the directory {path.parent}")
     try:
         await thread.run(_create, draft)
         async for piece in result.output():
@@ -31,9 +31,9 @@ async def write_to_file(options: Files, result: Result) -> str:
         await thread.run(_publish, draft, path)
     except OSError as error:
         reason = f"can't write {path}: {error.strerror}; the agent's user needs access to this directory"
-        raise NotSent(reason) from None
+        raise DeliveryError(reason) from None
     finally:
-        await asyncio.wait([asyncio.wrap_future(thread.start(_remove, draft))], timeout=1)
+        await asyncio.wait([asyncio.wrap_future(thread.submit(_remove, draft))], timeout=1)
     return str(path)
 
 

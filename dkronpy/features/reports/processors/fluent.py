@@ -14,12 +14,12 @@ import msgspec
 
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.reports.processors.result import Result
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.reports.processors.result import ProcessorInput
 from dkronpy.util.net.hosts import join_host_port
 
-PORT: Final = 24224
-TIMEOUT: Final = 30.0
+DEFAULT_PORT: Final = 24224
+TIMEOUT_SECONDS: Final = 30.0
 """This limit applies to connecting, and to the acknowledgement of each record."""
 _MAX_RECORD_CHARS: Final = 1 << 20
 """Fluent Bit rejects records of more than 6 MB."""
@@ -28,25 +28,25 @@ _EVENT_TIME_EXT_TYPE: Final = 0
 """The type of msgpack extension that stands for a time."""
 
 
-async def send_to_fluent(result: Result) -> str:
+async def send_to_fluent(result: ProcessorInput) -> str:
     """Send the output, and return a note that replaces it in the run history. Raises DeliveryError."""
-    host, port = os.environ.get("FLUENTBIT_HOST", ""), os.environ.get("FLUENTBIT_PORT", "") or str(PORT)
+    host, port = os.environ.get("FLUENTBIT_HOST", ""), os.environ.get("FLUENTBIT_PORT", "") or str(DEFAULT_PORT)
     if not host or not port.isdecimal():
-        raise NotSent("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
+        raise DeliveryError("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
     where = f"Fluentd at {join_host_port(host, port)}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             reader, writer = await asyncio.open_connection(host, int(port))
         try:
             async for text in result.text(_MAX_RECORD_CHARS):
-                async with asyncio.timeout(TIMEOUT):
+                async with asyncio.timeout(TIMEOUT_SECONDS):
                     await _send(reader, writer, os.environ.get("FLUENTBIT_TAG", "") or "dkron", result.execution, text)
         finally:
             writer.close()
     except TimeoutError:
-        raise NotSent(f"{where} does not answer") from None
+        raise DeliveryError(f"{where} does not answer") from None
     except (OSError, OverflowError, msgspec.DecodeError) as error:
-        raise NotSent(f"{where} does not take the output: {error}") from None
+        raise DeliveryError(f"{where} does not take the output: {error}") from None
     return "Output sent to Fluent"
 
 

@@ -19,21 +19,21 @@ import msgspec
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.config.loading import config_directories
-from dkronpy.cluster.config.sources import SUFFIXES, read_config, scalar_text
+from dkronpy.cluster.config.sources import CONFIG_SUFFIXES, read_config, scalar_text
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
-from dkronpy.core.model.runs.explanation import failure
-from dkronpy.core.schedule.wording import clock, span
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.alerts.messages.message import Link, Message, Section, Tone, last_lines
-from dkronpy.runner.spool import note_line
+from dkronpy.core.model.runs.explanation import explain_failure
+from dkronpy.core.schedule.wording import format_span, job_time_formatter
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone, last_lines
+from dkronpy.runner.spool import format_note
 from dkronpy.storage.history.contract import History, StoredOutput
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
 
-PIECE: Final = 1 << 18
+READ_CHUNK_BYTES: Final = 1 << 18
 
 # ---- The run history only keeps the end of a long output, but the processors need all of it.
 
@@ -64,19 +64,19 @@ class _LongOutput:
         return StoredOutput(size, b"", size)
 
 
-def _key(chunk: OutputChunk) -> Key:
+def _key(chunk: OutputChunk) -> ExecutionKey:
     return chunk.job, chunk.group, chunk.attempt, chunk.node
 
 
-class LongOutputs:
+class LongOutputBuffer:
     """Buffers long outputs in `directory`. `is_needed` returns whether an execution's processors have yet to run."""
 
-    def __init__(self, history: History, directory: Path, is_needed: Callable[[Key], bool]) -> None:
+    def __init__(self, history: History, directory: Path, is_needed: Callable[[ExecutionKey], bool]) -> None:
         self._history = history
         self._directory = directory
         self._is_needed = is_needed
-        self._buffers: dict[Key, _LongOutput] = {}
-        self._lost: set[Key] = set()
+        self._buffers: dict[ExecutionKey, _LongOutput] = {}
+        self._lost: set[ExecutionKey] = set()
         """The outputs that could not be buffered, for example because the disk was full."""
 
     async def keep(self, chunks: Sequence[OutputChunk]) -> None:
@@ -96,14 +96,17 @@ class LongOutputs:
                 self.forget(key)
                 self._lost.add(key)
 
-    async def _start_buffer(self, key: Key, end: int) -> _LongOutput:
+    async def _start_buffer(self, key: ExecutionKey, end: int) -> _LongOutput:
         """Copy what the history has of an output up to `end`. Raises OSError and HistoryError."""
         for other in [other for other in self._buffers if not self._is_needed(other)]:
             self.forget(other)  # its job was deleted
         buffer = _LongOutput(self._directory)
         position = 0
         try:
-            while position < end and (piece := await self._history.output(*key, offset=position, limit=PIECE)).data:
+            while (
+                position < end
+                and (piece := await self._history.read_output(*key, offset=position, limit=READ_CHUNK_BYTES)).data
+            ):
                 await asyncio.to_thread(buffer.write, piece.start, piece.data)
                 position = piece.start + len(piece.data)
         except BaseException:
@@ -112,13 +115,13 @@ class LongOutputs:
         self._buffers[key] = buffer
         return buffer
 
-    async def read(self, key: Key, offset: int, limit: int) -> StoredOutput:
+    async def read(self, key: ExecutionKey, offset: int, limit: int) -> StoredOutput:
         """Return a part of an output, as `History.output` does. Raises HistoryError."""
         if key in self._buffers:
             return await asyncio.to_thread(self._buffers[key].read, offset, limit)
-        return await self._history.output(*key, offset=offset, limit=limit)
+        return await self._history.read_output(*key, offset=offset, limit=limit)
 
-    def forget(self, key: Key) -> None:
+    def forget(self, key: ExecutionKey) -> None:
         """Delete an output that the processors no longer need."""
         self._lost.discard(key)
         if (buffer := self._buffers.pop(key, None)) is not None:
@@ -131,29 +134,29 @@ class LongOutputs:
 
 # ---- What a processor gets: the execution, its job and its output, which is read in pieces.
 
-TURN: Final = 2000
+CHARS_PER_YIELD: Final = 2000
 """A processor that works line by line yields to the event loop after this many characters."""
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class ProcessorInput:
     """A finished execution, with access to its output and to the server's settings."""
 
     job: Job
     execution: Execution
     history: History
     settings: Settings
-    long_outputs: LongOutputs
+    long_outputs: LongOutputBuffer
 
     @property
-    def fields(self) -> Mapping[str, str]:
+    def log_fields(self) -> Mapping[str, str]:
         return {"job": self.execution.job, "execution": self.execution.id}
 
     async def output(self) -> AsyncGenerator[bytes]:
         """Yield the output from its beginning. Where bytes are missing, a line says how many. Raises HistoryError."""
         position, size = 0, 1
         while position < size:
-            chunk = await self.long_outputs.read(self.execution.key, position, PIECE)
+            chunk = await self.long_outputs.read(self.execution.key, position, READ_CHUNK_BYTES)
             if chunk.start > position:
                 yield _gap_note(chunk.start - position)
             if chunk.data:
@@ -162,7 +165,7 @@ class Result:
         if position < self.execution.output_size:
             yield _gap_note(self.execution.output_size - position)
 
-    async def text(self, max_chars: int = PIECE) -> AsyncGenerator[str]:
+    async def text(self, max_chars: int = READ_CHUNK_BYTES) -> AsyncGenerator[str]:
         """Yield the output as text of at most `max_chars` characters at a time, cut after a line if possible."""
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
         pending = ""
@@ -177,10 +180,10 @@ class Result:
 
 
 def _gap_note(size: int) -> bytes:
-    return note_line(f"{size} bytes of output are missing here")
+    return format_note(f"{size} bytes of output are missing here")
 
 
-def lines(text: str, max_chars: int) -> list[str]:
+def split_lines(text: str, max_chars: int) -> list[str]:
     """Return the lines of a text. Lines with more than `max_chars` characters are split."""
     lines = [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]
     return [line[start : start + max_chars] for line in lines for start in range(0, max(len(line), 1), max_chars)]
@@ -191,66 +194,66 @@ def lines(text: str, max_chars: int) -> list[str]:
 _MESSAGE_TAIL_BYTES = 8192
 
 
-async def message_about(result: Result) -> Message:
+async def write_execution_message(result: ProcessorInput) -> AlertMessage:
     """Return a message with the last lines of the output. Raises HistoryError."""
     job, execution = result.job, result.execution
-    outputs = await result.history.outputs([execution.key], tail=_MESSAGE_TAIL_BYTES)
-    format_time = clock(job, execution.finished or execution.group)
-    reason = "" if execution.success else failure(execution)
+    outputs = await result.history.read_tails([execution.key], tail=_MESSAGE_TAIL_BYTES)
+    format_time = job_time_formatter(job, execution.finished or execution.group)
+    reason = "" if execution.success else explain_failure(execution)
     facts = {
         "Job": job.displayname,
         "Node": execution.node,
         "Started": format_time(execution.started) if execution.started else "",
-        "Took": span(execution.finished - execution.started) if execution.started and execution.finished else "",
+        "Took": format_span(execution.finished - execution.started) if execution.started and execution.finished else "",
         "Attempt": str(execution.attempt) if execution.attempt > 1 else "",
         "Reason": reason,
     }
     base = result.settings.public_url
     page = f"{base}/ui/#/jobs/{quote(job.name)}/executions/{quote(execution.id)}"
-    section = Section(
+    section = MessageSection(
         facts=tuple((label, value) for label, value in facts.items() if value),
         output=last_lines(outputs[execution.key].data),
-        links=(Link("Details", page),) if base else (),
+        links=(MessageLink("Details", page),) if base else (),
     )
     if execution.success:
-        return Message(f"{job.name} succeeded on {execution.node}", Tone.GOOD, (section,))
+        return AlertMessage(f"{job.name} succeeded on {execution.node}", Tone.GOOD, (section,))
     why = f": {reason}" if reason else ""
-    return Message(f"{job.name} failed on {execution.node}{why}", Tone.BAD, (section,))
+    return AlertMessage(f"{job.name} failed on {execution.node}{why}", Tone.BAD, (section,))
 
 
 # ---- The servers' files `dkron-processor-NAME.yml`, as in Dkron's paid edition: named entries with addresses and
 # secrets.
 
 T = TypeVar("T")
-_FILE_THREADS: Final = Threads("the files of processors")
+_FILE_THREADS: Final = DaemonThreadPool("the files of processors")
 
 
-async def entry(processor: str, name: str, kind: type[T]) -> T:
+async def read_config_entry(processor: str, name: str, kind: type[T]) -> T:
     """Read an entry of a processor's file. Raises DeliveryError, which quotes no value, as it may be a secret."""
     return await _FILE_THREADS.run(_read_entry, processor, name, kind)
 
 
 def _read_entry(processor: str, name: str, kind: type[T]) -> T:
     file, directories = f"dkron-processor-{processor}", config_directories(os.environ)
-    paths = (directory / f"{file}{suffix}" for directory in directories for suffix in SUFFIXES)
+    paths = (directory / f"{file}{suffix}" for directory in directories for suffix in CONFIG_SUFFIXES)
     path = next((path for path in paths if path.is_file()), None)
     if path is None:
-        raise NotSent(f"there is no {file}.yml: create it in {directories[0]} on every server")
+        raise DeliveryError(f"there is no {file}.yml: create it in {directories[0]} on every server")
     try:
         content = read_config(path)
     except OSError as error:
-        raise NotSent(f"{path} can't be read: {error.strerror}") from None
+        raise DeliveryError(f"{path} can't be read: {error.strerror}") from None
     except ValueError as error:
         position = re.match(r"line [0-9]+", str(error))
         where = f"{path}, {position[0]}," if position else str(path)
-        raise NotSent(f"{where} is not valid {path.suffix[1:]}: correct it on every server") from None
+        raise DeliveryError(f"{where} is not valid {path.suffix[1:]}: correct it on every server") from None
     entry: object = cast("dict[str, object]", content).get(name) if isinstance(content, dict) else None
     if entry is None:
-        raise NotSent(f"{path} has no entry {name!r}: add it on every server, or name another one in the job")
+        raise DeliveryError(f"{path} has no entry {name!r}: add it on every server, or name another one in the job")
     try:
         return msgspec.convert(_stringify_values(entry), kind, strict=False)
     except ValueError as error:  # includes msgspec.ValidationError
-        raise NotSent(f"{path}: {name}: {error}") from None
+        raise DeliveryError(f"{path}: {name}: {error}") from None
 
 
 def _stringify_values(entry: object) -> object:

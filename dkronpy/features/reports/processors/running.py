@@ -14,29 +14,29 @@ from functools import partial
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.processors import (
-    Elasticsearch,
-    Email,
-    Files,
-    Fluent,
-    FromPackage,
-    Log,
-    Processor,
-    Slack,
-    Syslog,
-    read,
+    ElasticsearchProcessorConfig,
+    EmailProcessorConfig,
+    FilesProcessorConfig,
+    FluentProcessorConfig,
+    LogProcessorConfig,
+    PluginProcessorConfig,
+    ProcessorConfig,
+    SlackProcessorConfig,
+    SyslogProcessorConfig,
+    parse_processor,
 )
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.mail import Mailer
 from dkronpy.features.reports.processors.elasticsearch import store_document
 from dkronpy.features.reports.processors.email import send_mail
 from dkronpy.features.reports.processors.files import write_to_file
 from dkronpy.features.reports.processors.fluent import send_to_fluent
 from dkronpy.features.reports.processors.log import write_to_log
-from dkronpy.features.reports.processors.result import LongOutputs, Result
+from dkronpy.features.reports.processors.result import LongOutputBuffer, ProcessorInput
 from dkronpy.features.reports.processors.slack import send_to_slack
 from dkronpy.features.reports.processors.syslog import send_to_syslog
 from dkronpy.features.reports.receivers import ReportSender
@@ -44,14 +44,14 @@ from dkronpy.plugins import Failed
 from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work
 from dkronpy.storage.history.contract import History, HistoryError
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 log = logging.getLogger(__name__)
 
 _MAX_ERROR_CHARS = 500
 
 
-async def hand_to_package(processor: FromPackage, result: Result) -> str:
+async def run_plugin_processor(processor: PluginProcessorConfig, result: ProcessorInput) -> str:
     """Run a processor from another Python package, and return its note or "". Raises DeliveryError and HistoryError."""
     execution = result.execution
     subject = {
@@ -71,19 +71,21 @@ async def hand_to_package(processor: FromPackage, result: Result) -> str:
             async for piece in result.output():
                 await asyncio.to_thread(file.write, piece)
             file.seek(0)
-            task = Task("processor", processor.name, processor.options, subject, processor.timeout, file.fileno())
+            task = Task(
+                "processor", processor.name, processor.options, subject, processor.timeout_seconds, file.fileno()
+            )
             return await work(task, file)
     except Failed as error:
-        raise NotSent(one_line(str(error), _MAX_ERROR_CHARS)) from None
+        raise DeliveryError(to_single_line(str(error), _MAX_ERROR_CHARS)) from None
     except OSError as error:
-        raise NotSent(f"the output can't be handed over: {error}") from None
+        raise DeliveryError(f"the output can't be handed over: {error}") from None
 
 
 def _to_datetime(ns: TimeNs | None) -> datetime | None:
     return None if ns is None else datetime.fromtimestamp(ns / SECOND, UTC)
 
 
-class Processors:
+class ProcessorRunner:
     """Runs processors. `sender` returns the object that limits and retries the deliveries of a processor. `is_needed`
     returns whether an execution's processors have yet to run."""
 
@@ -92,13 +94,13 @@ class Processors:
         history: History,
         settings: Callable[[], Settings],
         sender: Callable[[str], ReportSender],
-        is_needed: Callable[[Key], bool],
+        is_needed: Callable[[ExecutionKey], bool],
     ) -> None:
         self._history = history
         self._settings = settings
         self._sender = sender
-        self._long_outputs = LongOutputs(history, settings().data_dir, is_needed)
-        self.output_coming = self._long_outputs.keep
+        self._long_outputs = LongOutputBuffer(history, settings().data_dir, is_needed)
+        self.buffer_output = self._long_outputs.keep
         """The leader must call this with all output before the history writes it."""
         self._mailer = Mailer()
         self._warned: dict[tuple[str, str], TimeNs] = {}
@@ -110,7 +112,7 @@ class Processors:
 
     async def run(self, job: Job, execution: Execution) -> None:
         """Run all processors of an execution. If any of them fails permanently, the history keeps the output."""
-        result = Result(job, execution, self._history, self._settings(), self._long_outputs)
+        result = ProcessorInput(job, execution, self._history, self._settings(), self._long_outputs)
         notes = await asyncio.gather(*(self._run(name, result) for name in job.processors))
         self._long_outputs.forget(execution.key)
         if any(notes) and None not in notes:
@@ -118,50 +120,54 @@ class Processors:
             try:
                 await self._history.replace_output(*execution.key, text, size=execution.output_size)
             except HistoryError as error:
-                log.warning("the history keeps the output: %s", error, extra=result.fields)
+                log.warning("the history keeps the output: %s", error, extra=result.log_fields)
 
-    async def _run(self, name: str, result: Result) -> str | None:
+    async def _run(self, name: str, result: ProcessorInput) -> str | None:
         """Run one processor. Return the text that replaces the output, "" if it may stay, or None after a failure."""
-        processor, problems = read(name, result.job.processors[name])
+        processor, problems = parse_processor(name, result.job.processors[name])
         job = result.job
         if problems and self._warned.get((job.name, name)) != job.since:
             self._warned[job.name, name] = job.since
             for field, problem in problems:
-                log.warning("%s: %s", field, problem, extra=result.fields)
+                log.warning("%s: %s", field, problem, extra=result.log_fields)
         if processor is None:
             return None
-        if isinstance(processor, Email | Slack) and result.execution.success and not processor.on_success:
+        if (
+            isinstance(processor, EmailProcessorConfig | SlackProcessorConfig)
+            and result.execution.success
+            and not processor.on_success
+        ):
             return ""
 
-        async def load() -> Result:
+        async def load() -> ProcessorInput:
             return result
 
         # There is no overall timeout, because a long output takes time. Each processor limits its own steps.
         send = partial(self._process, processor)
         return await self._sender(name).deliver(result.execution, load, send, timeout=None)
 
-    async def _process(self, processor: Processor, result: Result) -> str:
+    async def _process(self, processor: ProcessorConfig, result: ProcessorInput) -> str:
         """Raises DeliveryError."""
         try:
             match processor:
-                case Email():
+                case EmailProcessorConfig():
                     await send_mail(processor, result, self._mailer)
                     return ""
-                case Slack():
+                case SlackProcessorConfig():
                     await send_to_slack(processor, result)
                     return ""
-                case Log():
+                case LogProcessorConfig():
                     note = await write_to_log(result)
-                case Files():
+                case FilesProcessorConfig():
                     note = await write_to_file(processor, result)
-                case Syslog():
+                case SyslogProcessorConfig():
                     note = await send_to_syslog(processor, result)
-                case Fluent():
+                case FluentProcessorConfig():
                     note = await send_to_fluent(result)
-                case Elasticsearch():
+                case ElasticsearchProcessorConfig():
                     note = await store_document(processor, result)
-                case FromPackage():
-                    note = await hand_to_package(processor, result)
+                case PluginProcessorConfig():
+                    note = await run_plugin_processor(processor, result)
         except HistoryError as error:
-            raise NotSent(f"the output can't be read: {error}") from None
+            raise DeliveryError(f"the output can't be read: {error}") from None
         return "" if processor.forward else note

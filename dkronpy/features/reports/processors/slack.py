@@ -4,28 +4,28 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.core.options.processors import Slack
-from dkronpy.features.alerts.messages.http import send
-from dkronpy.features.alerts.messages.markup import for_slack, without_mentions
-from dkronpy.features.reports.processors.result import Result, entry, message_about
-from dkronpy.util.plain_text import one_line, plain
+from dkronpy.core.options.processors import SlackProcessorConfig
+from dkronpy.features.alerts.messages.http import send_request
+from dkronpy.features.alerts.messages.markup import escape_for_slack, without_mentions
+from dkronpy.features.reports.processors.result import ProcessorInput, read_config_entry, write_execution_message
+from dkronpy.util.plain_text import sanitize_text, to_single_line
 
 
-class Team(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SlackTeamConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An entry of `dkron-processor-slack.yml`."""
 
     webhook_url: str
     bot_name: str = ""
 
 
-async def send_to_slack(options: Slack, result: Result) -> None:
+async def send_to_slack(options: SlackProcessorConfig, result: ProcessorInput) -> None:
     """Raises DeliveryError and HistoryError."""
-    team = await entry("slack", options.team, Team)
-    message = await message_about(result)
+    team = await read_config_entry("slack", options.team, SlackTeamConfig)
+    message = await write_execution_message(result)
     (section,) = message.sections
-    lines = [f"*{label}:* {_escape(one_line(value))}" for label, value in section.facts]
+    lines = [f"*{label}:* {_escape(to_single_line(value))}" for label, value in section.facts]
     if section.output:
-        output = _escape(plain(section.output)).replace("```", "'''")
+        output = _escape(sanitize_text(section.output)).replace("```", "'''")
         lines.append(f"```{output}```")
     lines += [f"<{link.url}|{link.text}>" for link in section.links]
     body: dict[str, object] = {
@@ -38,9 +38,9 @@ async def send_to_slack(options: Slack, result: Result) -> None:
         body["username"] = team.bot_name
     where = f"Slack's web hook of the team {options.team!r}"
     token = team.webhook_url.rpartition("/")[2]
-    await send("POST", team.webhook_url, msgspec.json.encode(body), where, secrets=[token])
+    await send_request("POST", team.webhook_url, msgspec.json.encode(body), where, secrets=[token])
 
 
 def _escape(text: str) -> str:
     """Return text in which neither Slack nor a chat that imitates its web hooks finds a mention."""
-    return without_mentions(for_slack(text))
+    return without_mentions(escape_for_slack(text))

@@ -11,11 +11,11 @@ from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from dkronpy.core.options.processors import Syslog
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.reports.processors.result import TURN, Result, lines
+from dkronpy.core.options.processors import SyslogProcessorConfig
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.reports.processors.result import CHARS_PER_YIELD, ProcessorInput, split_lines
 
-LOCAL: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")
+LOCAL_SOCKET_PATHS: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")
 _PRIORITY: Final = 9 << 3 | 6
 """This is the facility cron (9) with the severity informational (6)."""
 _TAG: Final = "[dkron]"
@@ -23,24 +23,24 @@ _TAG: Final = "[dkron]"
 _SEND_TIMEOUT_SECONDS: Final = 30.0
 
 
-async def send_to_syslog(options: Syslog, result: Result) -> str:
+async def send_to_syslog(options: SyslogProcessorConfig, result: ProcessorInput) -> str:
     """Send the output, and return a note that replaces it in the run history. Raises DeliveryError."""
     where = options.address or "the syslog daemon of this server"
     try:
         async with asyncio.timeout(_SEND_TIMEOUT_SECONDS):
-            connection = await connected(options.address)
+            connection = await connect_to_syslog(options.address)
         with connection:
             header = local_header if connection.family == socket.AF_UNIX else _remote_header
-            async for text in result.text(TURN):
+            async for text in result.text(CHARS_PER_YIELD):
                 async with asyncio.timeout(_SEND_TIMEOUT_SECONDS):
-                    await send(connection, f"{header()}{result.job.name}: ", lines(text, TURN))
+                    await send_lines(connection, f"{header()}{result.job.name}: ", split_lines(text, CHARS_PER_YIELD))
                 await asyncio.sleep(0)  # a send that doesn't block never yields to the leader's other tasks
     except OSError as error:  # includes TimeoutError
-        raise NotSent(f"can't reach {where}: {error.strerror or 'it does not answer'}") from None
+        raise DeliveryError(f"can't reach {where}: {error.strerror or 'it does not answer'}") from None
     return "Output in syslog"
 
 
-async def connected(address: str) -> socket.socket:
+async def connect_to_syslog(address: str) -> socket.socket:
     """Return a connection to a daemon, by default the machine's own. Raises OSError."""
     if address and not address.startswith("/"):
         parts = urlsplit(address)
@@ -48,7 +48,7 @@ async def connected(address: str) -> socket.socket:
         addresses = await asyncio.get_running_loop().getaddrinfo(parts.hostname, parts.port, type=kind)
         candidates = [(family, kind, endpoint) for family, *_, endpoint in addresses]
     else:
-        paths = [address] if address else LOCAL
+        paths = [address] if address else LOCAL_SOCKET_PATHS
         candidates = [
             (socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)
         ]
@@ -73,7 +73,7 @@ async def _connect(family: int, kind: int, endpoint: str | tuple[Any, ...]) -> s
     return connection
 
 
-async def send(connection: socket.socket, header: str, messages: Sequence[str]) -> None:
+async def send_lines(connection: socket.socket, header: str, messages: Sequence[str]) -> None:
     """Send each message with this header. Raises OSError."""
     loop = asyncio.get_running_loop()
     data = [f"{header}{message}\n".encode() for message in messages]

@@ -9,26 +9,26 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.job_json import NEVER, unhurried
+from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import ExistingNode
 from dkronpy.api.base.query import integer
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import Timestamp, time_or_null
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.runs.execution import Trigger
-from dkronpy.core.planner.missing_nodes import longest_wait
-from dkronpy.core.planner.timing.fires import ON_TIME, readable_schedule
-from dkronpy.core.schedule.base import END
+from dkronpy.core.planner.missing_nodes import max_node_wait
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, readable_schedule
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.whatif.forecast.absences import Absence, Fleet
-from dkronpy.features.whatif.forecast.courses import Effect
+from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
+from dkronpy.features.whatif.forecast.fire_series import Effect
 
-MAX_LISTED: Final = 1000
+MAX_LISTED_JOBS: Final = 1000
 
 
-class ImpactedJobShape(msgspec.Struct, frozen=True, gc=False):
+class ImpactedJobSchema(msgspec.Struct, frozen=True, gc=False):
     """A job that needs a node."""
 
     name: str
@@ -38,50 +38,52 @@ class ImpactedJobShape(msgspec.Struct, frozen=True, gc=False):
     """For how many seconds a run waits if all its nodes are drained or down. Then it is missed."""
 
 
-class NodeImpactShape(msgspec.Struct, frozen=True):
+class NodeImpactSchema(msgspec.Struct, frozen=True):
     """The jobs that lack nodes if one node is out of service and all others stay as they are, sorted by their next
     fire. Disabled jobs and shadows don't count."""
 
-    no_node: list[ImpactedJobShape]
+    no_node: list[ImpactedJobSchema]
     """Jobs that no other node can run."""
     no_node_total: int
-    fewer_nodes: list[ImpactedJobShape]
+    fewer_nodes: list[ImpactedJobSchema]
     """Jobs that run on fewer nodes than their tags ask for."""
     fewer_nodes_total: int
 
 
 class NodeImpactRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/nodes/{node}/impact", Need.SIGN_IN)
+    @route("GET /v1/nodes/{node}/impact", Permission.SIGN_IN)
     async def node_impact(
-        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED)] = 100, member: ExistingNode
-    ) -> NodeImpactShape:
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED_JOBS)] = 100, member: ExistingNode
+    ) -> NodeImpactSchema:
         """The jobs that have no node, or fewer, while this one is drained, down or gone.
 
         limit: Of each list.
         200: The jobs. They are the same whether the node is in service or not."""
         fleet = self._fleet_without(member)
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
-        async for stored in unhurried(self._context.jobs(request)):
+        async for stored in cooperatively(self._context.jobs(request)):
             job = stored.value
             if not (job.disabled or job.shadow):
                 for shortage in fleet.shortages(job, job):
-                    lacking[shortage.effect].append((self._context.job_json.next(stored) or NEVER, job.name, job))
+                    lacking[shortage.effect].append((self._context.job_json.next_fire(stored) or NEVER, job.name, job))
 
-        def first(effect: Effect) -> tuple[list[ImpactedJobShape], int]:
+        def first(effect: Effect) -> tuple[list[ImpactedJobSchema], int]:
             return [_describe(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(
                 lacking[effect]
             )
 
-        return NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES))
+        return NodeImpactSchema(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES))
 
-    def _fleet_without(self, absent: Member) -> Fleet:
+    def _fleet_without(self, absent: Member) -> NodeAvailability:
         """Return the nodes for a forecast in which this node, whatever its real state, goes out of service for good."""
         name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
         members = [node, *(member for member in self._cluster.members() if member.name != name)]
-        return Fleet(members, self._mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
+        return NodeAvailability(
+            members, self._mirror.drains.keys() - {name}, [NodeAbsence(frozenset({name}), 0, END_OF_SCHEDULES_NS)]
+        )
 
 
-def _describe(job: Job, due: TimeNs) -> ImpactedJobShape:
+def _describe(job: Job, due: TimeNs) -> ImpactedJobSchema:
     fire = None if due == NEVER else due
-    wait = longest_wait(job, readable_schedule(job), Trigger.SCHEDULE if fire else Trigger.MANUAL)
-    return ImpactedJobShape(job.name, time_or_null(fire), wait / SECOND if wait > ON_TIME else 0)
+    wait = max_node_wait(job, readable_schedule(job), Trigger.SCHEDULE if fire else Trigger.MANUAL)
+    return ImpactedJobSchema(job.name, time_or_null(fire), wait / SECOND if wait > ON_TIME_TOLERANCE_NS else 0)

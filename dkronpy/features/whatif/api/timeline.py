@@ -12,54 +12,54 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.parameters import Deferred, InBody
 from dkronpy.api.base.query import Alias, QueryText, QueryTexts, QueryTime, choice, integer, with_default
-from dkronpy.api.base.responses import JsonResponse, answer, invalid, no_job
+from dkronpy.api.base.responses import JsonResponse, invalid, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.shapes import seconds_or_null, time_or_null
-from dkronpy.api.base.turns import Turns
+from dkronpy.api.base.schemas import seconds_or_null, time_or_null
+from dkronpy.api.base.time_slicer import TimeSlicer
 from dkronpy.api.jobs.folders import JobFilters
 from dkronpy.api.jobs.placement import candidates_of
-from dkronpy.api.jobs.schedules import description
-from dkronpy.api.jobs.validation import timing
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.api.jobs.schedules import describe_schedule
+from dkronpy.api.jobs.validation import validate_timing
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.base import END
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Name, Time
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs
-from dkronpy.features.whatif.api.timeline_shapes import (
-    ComingOverlapsShape,
-    TimelineBarShape,
-    TimelinePageShape,
-    TimelinePreviewShape,
-    TimelineRowShape,
-    bar_shape,
-    overlaps_shape,
-    period_shapes,
+from dkronpy.features.whatif.api.timeline_schemas import (
+    ComingOverlapsSchema,
+    TimelineBarSchema,
+    TimelinePageSchema,
+    TimelinePreviewSchema,
+    TimelineRowSchema,
+    describe_bar,
+    describe_overlaps,
+    describe_periods,
 )
-from dkronpy.features.whatif.timeline.bars import bars, joined
-from dkronpy.features.whatif.timeline.overlaps import coming_overlaps, crowds
-from dkronpy.features.whatif.timeline.rescheduling import rescheduled
-from dkronpy.features.whatif.timeline.tracks import Forecast, Outlook, Stretch, Track, TrackKind
+from dkronpy.features.whatif.timeline.bars import lay_out_bars, merge_periods
+from dkronpy.features.whatif.timeline.overlaps import find_future_overlaps, find_overlap_periods
+from dkronpy.features.whatif.timeline.rescheduling import reschedule
+from dkronpy.features.whatif.timeline.tracks import FireForecast, RunInterval, TimelineBuilder, Track, TrackKind
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.history.contract import Query
-from dkronpy.util.work import Work
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.util.work import IncrementalWork
 
 MAX_DAYS: Final = 32
 MAX_ROWS: Final = 100
 MAX_CELLS: Final = 1000
-MAX_RUNS: Final = 50_000
-MAX_RUNS_OF_ROW: Final = 10_000
-AHEAD: Final = 7 * DAY
+MAX_RUNS_PER_RESPONSE: Final = 50_000
+MAX_RUNS_PER_ROW: Final = 10_000
+MIN_OVERLAP_SEARCH_NS: Final = 7 * DAY
 
 
-class Axis(NamedTuple):
+class TimeAxis(NamedTuple):
     """The period [start, end), and the shortest time that the viewer can tell apart."""
 
     start: TimeNs
@@ -108,64 +108,64 @@ _COMMON_PARAMETERS: Final = ("from", "to", "search", "job", "node", "group")
 
 
 class TimelineRoutes(ContextResource, tag="schedules"):
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ApiContext) -> None:
         super().__init__(context)
-        self._row_turns, self._overlap_turns = Turns(), Turns()
+        self._row_turns, self._overlap_turns = TimeSlicer(), TimeSlicer()
 
-    @route("GET /v1/timeline", Need.VIEW, documented=(*_COMMON_PARAMETERS, "by", "cells", "offset", "limit"))
+    @route("GET /v1/timeline", Permission.VIEW, documented=(*_COMMON_PARAMETERS, "by", "cells", "offset", "limit"))
     async def timeline(
         self, request: web.Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
-    ) -> JsonResponse[TimelinePageShape]:
+    ) -> JsonResponse[TimelinePageSchema]:
         """Past runs and fires to come as bars, in rows by job, node or concurrency group.
 
         Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
         Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one
         row."""
         snapshot = self._take_snapshot(request)
-        run_sliced = self._row_turns.done
+        run_sliced = self._row_turns.run
         axis = _resolve_axis(period, snapshot.now)
         query = read_page()
         filters = query.filters
         jobs = await run_sliced(self._select_jobs(request, snapshot, kind, filters))
-        tracks = await run_sliced(snapshot.tracks(kind, jobs.values()))
+        tracks = await run_sliced(snapshot.build_tracks(kind, jobs.values()))
         if kind is TrackKind.NODE and not (filters.search or any(filters.job[:1])):
-            tracks = {
-                each.name: Track(kind, each.name) for each in self._context.surroundings(request).members
-            } | tracks
+            tracks = {each.name: Track(kind, each.name) for each in self._context.scope(request).members} | tracks
         only = {TrackKind.NODE: filters.node, TrackKind.GROUP: filters.group}.get(kind, "")
         names = sorted(name for name in tracks if only in ("", name))
         page = [tracks[name] for name in names[query.offset : query.offset + query.limit]]
         forecast = await run_sliced(snapshot.forecast(page, axis.start, axis.end, axis.cell))
-        rows: list[TimelineRowShape] = []
-        budget = MAX_RUNS
+        rows: list[TimelineRowSchema] = []
+        budget = MAX_RUNS_PER_RESPONSE
         for index, track in enumerate(page):
             # Each row gets an equal share of the remaining budget, so one frequent job can't use it all.
-            most = min(budget // (len(page) - index), MAX_RUNS_OF_ROW)
+            most = min(budget // (len(page) - index), MAX_RUNS_PER_ROW)
             among = jobs if kind is TrackKind.NODE else track.jobs
             runs, known_from = await self._read_runs(snapshot, track, among, axis, most)
             budget -= min(len(runs), most)
             rows.append(await run_sliced(_build_row(snapshot, track, axis, runs, known_from, forecast)))
-        shape = TimelinePageShape(kind, rfc3339(axis.start), rfc3339(axis.end), rfc3339(snapshot.now), len(names), rows)
-        response = answer(request, shape)
+        shape = TimelinePageSchema(
+            kind, format_rfc3339(axis.start), format_rfc3339(axis.end), format_rfc3339(snapshot.now), len(names), rows
+        )
+        response = respond(request, shape)
         response.enable_compression()
         return response
 
-    @route("GET /v1/timeline/overlaps", Need.VIEW, documented=_COMMON_PARAMETERS)
+    @route("GET /v1/timeline/overlaps", Permission.VIEW, documented=_COMMON_PARAMETERS)
     async def coming_overlaps(
         self, request: web.Request, period: _AxisQuery, kind: Deferred[_RowKind], filters: Deferred[_RowFilters]
-    ) -> ComingOverlapsShape:
+    ) -> ComingOverlapsSchema:
         """Where jobs will overlap if they take their usual time.
 
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
         snapshot = self._take_snapshot(request)
         axis = _resolve_axis(period, snapshot.now)
-        jobs = await self._overlap_turns.done(self._select_jobs(request, snapshot, kind(), filters()))
+        jobs = await self._overlap_turns.run(self._select_jobs(request, snapshot, kind(), filters()))
         return await self._find_overlaps(snapshot, jobs, axis)
 
-    @route("POST /v1/timeline/preview", Need.VIEW, errors=[404])
+    @route("POST /v1/timeline/preview", Permission.VIEW, errors=[404])
     async def preview_timeline(
         self, request: web.Request, body: _ReschedulingBody, period: _AxisQuery
-    ) -> TimelinePreviewShape:
+    ) -> TimelinePreviewSchema:
         """Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
 
         body: Either `fire` and `to`, or `schedule`.
@@ -177,33 +177,33 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         job = _apply_rescheduling(old, body)
         after = dataclasses.replace(before, jobs={**before.jobs, job.name: job})
         track = Track(TrackKind.JOB, job.name, jobs={job.name: True})
-        forecast = await self._row_turns.done(after.forecast([track], axis.start, axis.end, axis.cell))
-        current, proposed = old.document(), job.document()
-        shape = TimelinePreviewShape(
+        forecast = await self._row_turns.run(after.forecast([track], axis.start, axis.end, axis.cell))
+        current, proposed = old.to_document(), job.to_document()
+        shape = TimelinePreviewSchema(
             changes={
                 field: proposed[field] for field in ("schedule", "schedules") if proposed[field] != current[field]
             },
-            description=description(job),
-            bars=await self._row_turns.done(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
+            description=describe_schedule(job),
+            bars=await self._row_turns.run(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
             before=await self._find_overlaps(before, track.jobs, axis),
             after=await self._find_overlaps(after, track.jobs, axis),
         )
         return shape
 
-    def _take_snapshot(self, request: web.Request) -> Outlook:
+    def _take_snapshot(self, request: web.Request) -> TimelineBuilder:
         mirror = self._mirror
-        return Outlook(
+        return TimelineBuilder(
             jobs={name: stored.value for name, stored in self._context.visibility(request).jobs.items()},
             state=lambda name: state_of(mirror, name),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
-            places={name: stored.value.max for name, stored in mirror.concurrency_groups.items()},
+            group_slots={name: stored.value.max for name, stored in mirror.concurrency_groups.items()},
             now=self._now(),
         )
 
     def _select_jobs(
-        self, request: web.Request, snapshot: Outlook, kind: TrackKind, filters: _RowFilters
-    ) -> Work[dict[str, Job]]:
+        self, request: web.Request, snapshot: TimelineBuilder, kind: TrackKind, filters: _RowFilters
+    ) -> IncrementalWork[dict[str, Job]]:
         """Return the jobs that the query asks for, by name. On a node's own row, past runs of any job count."""
         names = set(filters.job) - {""}
         node = "" if kind is TrackKind.NODE else filters.node
@@ -211,25 +211,25 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         for stored in filters.select(request, self._context):
             job = snapshot.jobs.get(stored.value.name)
             is_named = not names or stored.value.name in names
-            if job and is_named and (not node or node in snapshot.homes(TrackKind.NODE, job)[0]):
+            if job and is_named and (not node or node in snapshot.track_names(TrackKind.NODE, job)[0]):
                 jobs[job.name] = job
             yield
         return jobs
 
     async def _read_runs(
-        self, snapshot: Outlook, track: Track, jobs: Collection[str], axis: Axis, most: int
+        self, snapshot: TimelineBuilder, track: Track, jobs: Collection[str], axis: TimeAxis, most: int
     ) -> tuple[list[Execution], TimeNs | None]:
         """Return the newest executions of these jobs that may show on the track. If there are more than `most`, also
         return the time before which they are missing."""
         node = track.name if track.kind is TrackKind.NODE else None
         in_flight = self._mirror.executions
         runs = [stored.value for name in in_flight.keys() & jobs for stored in in_flight[name].values()]
-        runs = [run for run in runs if not run.state.final and node in (None, run.node)]
+        runs = [run for run in runs if not run.state.is_final and node in (None, run.node)]
         if axis.start > snapshot.now:
             return runs, None
         # Executions are found by when they were due, so long ones must be looked for before the period.
         longest = max((snapshot.state(name).longest for name in track.jobs), default=0)
-        query = Query(node=node, since=max(axis.start - 2 * longest - DAY // 4, 0), until=axis.end)
+        query = ExecutionQuery(node=node, since=max(axis.start - 2 * longest - DAY // 4, 0), until=axis.end)
         if track.kind is TrackKind.JOB:
             query = replace(query, job=track.name)
         elif len(jobs) < len(self._mirror.jobs) or node is None:
@@ -238,23 +238,25 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         cut = None if complete or newest[-1].group < axis.start else newest[-1].group
         return [*{run.key: run for run in (*runs, *newest)}.values()], cut
 
-    async def _find_overlaps(self, snapshot: Outlook, names: Collection[str], axis: Axis) -> ComingOverlapsShape:
+    async def _find_overlaps(
+        self, snapshot: TimelineBuilder, names: Collection[str], axis: TimeAxis
+    ) -> ComingOverlapsSchema:
         start = max(axis.start, snapshot.now)
-        end = min(max(axis.end, start + AHEAD), END)
-        search = coming_overlaps(snapshot, [*self._mirror.in_flight()], names, start, end)
-        return overlaps_shape(snapshot, start, end, *await self._overlap_turns.done(search))
+        end = min(max(axis.end, start + MIN_OVERLAP_SEARCH_NS), END_OF_SCHEDULES_NS)
+        search = find_future_overlaps(snapshot, [*self._mirror.in_flight()], names, start, end)
+        return describe_overlaps(snapshot, start, end, *await self._overlap_turns.run(search))
 
 
 # ---- Requests.
 
 
-def _resolve_axis(period: _AxisQuery, now: TimeNs) -> Axis:
+def _resolve_axis(period: _AxisQuery, now: TimeNs) -> TimeAxis:
     """Read the period, and into how many cells it is divided. Raises HttpError 400."""
     start = period.start or now - DAY // 4
-    end = period.end or min(start + DAY, END)
+    end = period.end or min(start + DAY, END_OF_SCHEDULES_NS)
     if not MINUTE <= end - start <= MAX_DAYS * DAY:
-        raise invalid(("to", f"must be from a minute to {MAX_DAYS} days after {rfc3339(start)}"))
-    return Axis(start, end, (end - start) // period.cells())
+        raise invalid(("to", f"must be from a minute to {MAX_DAYS} days after {format_rfc3339(start)}"))
+    return TimeAxis(start, end, (end - start) // period.cells())
 
 
 def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
@@ -265,13 +267,13 @@ def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
         if change.fire is not None or change.to is not None:
             raise invalid(("schedule", "can't be combined with fire and to: send one or the other"))
         job = replace(job, schedule=change.schedule)
-        if errors := timing(job)[1]:
+        if errors := validate_timing(job)[1]:
             raise invalid(*errors)
         return job
     if change.fire is None or change.to is None:
         raise invalid(("fire" if change.fire is None else "to", "is missing: send fire and to, or a schedule"))
     try:
-        return job if change.fire == change.to else rescheduled(job, change.fire, change.to)
+        return job if change.fire == change.to else reschedule(job, change.fire, change.to)
     except ScheduleError as error:
         raise invalid(("fire" if error.field == "fire" else "to", str(error))) from None
 
@@ -280,34 +282,36 @@ def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
 
 
 def _build_row(
-    snapshot: Outlook,
+    snapshot: TimelineBuilder,
     track: Track,
-    axis: Axis,
+    axis: TimeAxis,
     runs: Sequence[Execution],
     known_from: TimeNs | None,
-    forecast: Forecast,
-) -> Work[TimelineRowShape]:
-    stretches = (yield from snapshot.past(track, runs)) + (yield from forecast.on(track))
+    forecast: FireForecast,
+) -> IncrementalWork[TimelineRowSchema]:
+    stretches = (yield from snapshot.past_intervals(track, runs)) + (yield from forecast.intervals_on(track))
     stretches = [each for each in stretches if each.end >= axis.start and each.start < axis.end]
     stretches.sort(key=attrgetter("start"))
-    overlaps = yield from crowds(track, stretches, snapshot.jobs)
+    overlaps = yield from find_overlap_periods(track, stretches, snapshot.jobs)
     job = snapshot.jobs[track.name] if track.kind is TrackKind.JOB else None
-    return TimelineRowShape(
+    return TimelineRowSchema(
         name=track.name,
         note="" if job is None else _describe_schedule(job),
-        usual_seconds=None if job is None else seconds_or_null(snapshot.usual(job.name) or None),
-        places=track.places,
+        usual_seconds=None if job is None else seconds_or_null(snapshot.expected_duration(job.name) or None),
+        places=track.slots,
         bars=(yield from _build_bars(snapshot, stretches, axis)),
-        overlaps=period_shapes(joined(((crowd.cause.start, crowd.end) for crowd in overlaps), axis.cell)),
+        overlaps=describe_periods(merge_periods(((crowd.cause.start, crowd.end) for crowd in overlaps), axis.cell)),
         known_from=time_or_null(known_from),
         known_until=time_or_null(forecast.known_until(track)),
     )
 
 
-def _build_bars(snapshot: Outlook, stretches: Iterable[Stretch], axis: Axis) -> Work[list[TimelineBarShape]]:
-    shapes: list[TimelineBarShape] = []
-    for bar in (yield from bars(stretches, axis.cell)):
-        shapes.append(bar_shape(bar, snapshot))
+def _build_bars(
+    snapshot: TimelineBuilder, stretches: Iterable[RunInterval], axis: TimeAxis
+) -> IncrementalWork[list[TimelineBarSchema]]:
+    shapes: list[TimelineBarSchema] = []
+    for bar in (yield from lay_out_bars(stretches, axis.cell)):
+        shapes.append(describe_bar(bar, snapshot))
         yield
     return shapes
 
@@ -316,7 +320,7 @@ def _describe_schedule(job: Job) -> str:
     if job.disabled or job.shadow:
         return "Disabled" if job.disabled else "Shadow"
     if job.dependency is not None:
-        return description(job)
+        return describe_schedule(job)
     if not (job.schedule or job.schedules) or readable_schedule(job) is None:
         return ""
-    return description(job) + (f" ({job.timezone})" if job.timezone and not job.schedules else "")
+    return describe_schedule(job) + (f" ({job.timezone})" if job.timezone and not job.schedules else "")

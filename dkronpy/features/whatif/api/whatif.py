@@ -9,36 +9,36 @@ from typing import Annotated, Any, Final, cast
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.requests import as_object
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.turns import Turns
-from dkronpy.api.jobs.apply import BULK_SCHEMAS, checked_jobs, read_bulk_json, with_calendars
+from dkronpy.api.base.time_slicer import TimeSlicer
+from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json, validate_jobs
 from dkronpy.api.jobs.validation import MAX_ERRORS
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.planner.placement.targeting import expected
+from dkronpy.core.model.unknown_fields import find_unknown_fields
+from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.schedule.base import END
-from dkronpy.core.schedule.zones import with_offsets, zone
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
+from dkronpy.core.schedule.zones import add_time_offsets, get_zone
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
-from dkronpy.features.whatif.api.whatif_shapes import BusiestShape, WhatIfShape, busiest_shape, whatif_shape
-from dkronpy.features.whatif.forecast.absences import Absence, Fleet
-from dkronpy.features.whatif.forecast.courses import Effect
-from dkronpy.features.whatif.forecast.prospect import Prospect, Scenario
+from dkronpy.features.whatif.api.whatif_schemas import BusiestSchema, WhatIfSchema, describe_busiest, describe_whatif
+from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
+from dkronpy.features.whatif.forecast.comparison import Scenario, ScenarioComparison
+from dkronpy.features.whatif.forecast.fire_series import Effect
 from dkronpy.features.whatif.model import WhatIfRequest
 
 DEFAULT_DAYS: Final = 31
 MAX_DAYS: Final = 366
-PATIENCE: Final = 8.0
+CHANGED_JOBS_SECONDS: Final = 8.0
 """How long the fires of the changed jobs are searched."""
-PATIENCE_WITH_OTHERS: Final = 2.0
+OTHER_JOBS_SECONDS: Final = 2.0
 """How long the fires of all other jobs are searched, which are only needed for the busiest minutes."""
 _TIMING_EFFECTS: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
 _SCHEMAS: Final = BULK_SCHEMAS | {"away.nodes": {"minItems": 1}}
@@ -46,12 +46,12 @@ _WhatIfBody = Annotated[object, InBody(WhatIfRequest, read_bulk_json, required=T
 
 
 class WhatIfRoutes(ContextResource, tag="jobs"):
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ApiContext) -> None:
         super().__init__(context)
-        self._turns = Turns()
+        self._turns = TimeSlicer()
 
-    @route("POST /v1/whatif", Need.VIEW)
-    async def what_if(self, request: web.Request, body: _WhatIfBody) -> WhatIfShape:
+    @route("POST /v1/whatif", Permission.VIEW)
+    async def what_if(self, request: web.Request, body: _WhatIfBody) -> WhatIfSchema:
         """Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
 
         All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
@@ -66,21 +66,21 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         spec = _parse_request(as_object(body))
         members = self._relevant_members(request)
         start, end = _resolve_period(spec, self._now())
-        fleet = Fleet(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
+        fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
-        forecast = Prospect(before, after, fleet, start, end)
-        jobs = await self._turns.done(forecast.jobs(_make_time_limit(request, PATIENCE)))
-        dependents = await self._turns.done(forecast.dependents(jobs))
-        busiest: BusiestShape | None = None
+        forecast = ScenarioComparison(before, after, fleet, start, end)
+        jobs = await self._turns.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
+        dependents = await self._turns.run(forecast.find_affected_dependents(jobs))
+        busiest: BusiestSchema | None = None
         if spec.busiest and any(not _TIMING_EFFECTS.isdisjoint(job.effects.counts) for job in jobs):
-            counting = forecast.busiest(spec.busiest, _make_time_limit(request, PATIENCE_WITH_OTHERS))
-            busiest = busiest_shape(*await self._turns.done(counting))
-        shaping = whatif_shape(before, after, (start, forecast.end, end), jobs, dependents, busiest)
-        return await self._turns.done(shaping)
+            counting = forecast.find_busiest_minutes(spec.busiest, _make_time_limit(request, OTHER_JOBS_SECONDS))
+            busiest = describe_busiest(*await self._turns.run(counting))
+        shaping = describe_whatif(before, after, (start, forecast.end, end), jobs, dependents, busiest)
+        return await self._turns.run(shaping)
 
     def _relevant_members(self, request: web.Request) -> Sequence[Member]:
         """Return the nodes that the caller may see, and the hidden nodes on which the caller's stored jobs run."""
-        members, seen = self._cluster.members(), self._context.surroundings(request).members
+        members, seen = self._cluster.members(), self._context.scope(request).members
         if len(seen) == len(members):
             return members
         jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
@@ -88,7 +88,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         used = [
             member
             for tags, executor, su in choices
-            for member in expected(dict(tags), members)
+            for member in expected_members(dict(tags), members)
             if not member.refusal(executor, {"su": su})
         ]
         names = {member.name for member in (*seen, *used)}
@@ -99,7 +99,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         SpecError."""
         context, visibility = self._context, self._context.visibility(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
-        checked, _ = await checked_jobs(context, visibility, spec.jobs, calendars)
+        checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
         before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)
         errors = [
             *_deletion_errors("job", spec.deleted_jobs, before.jobs, checked),
@@ -107,14 +107,14 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         ]
         if errors:
             raise SpecError(errors[:MAX_ERRORS])
-        records = (await with_calendars(context, spec.calendars)).records
+        records = (await preview_exclusions(context, spec.calendars)).records
         jobs = {**before.jobs, **{name: each.job for name, each in checked.items()}}
         for name in spec.deleted_jobs:
             jobs.pop(name, None)
         if spec.timezone:
             jobs = {
                 name: job if job.timezone else replace(job, timezone=spec.timezone)
-                async for name, job in unhurried(jobs.items())
+                async for name, job in cooperatively(jobs.items())
             }
         return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
 
@@ -127,14 +127,14 @@ def _make_time_limit(request: web.Request, seconds: float) -> Callable[[], bool]
 
 def _parse_request(body: dict[str, Any]) -> WhatIfRequest:
     """Read the body. Times without an offset are in the cluster's zone. Raises SpecError."""
-    if unknown := unknown_fields(WhatIfRequest, body):
+    if unknown := find_unknown_fields(WhatIfRequest, body):
         raise SpecError(unknown)
     if isinstance(body.get("away"), list):
         away = cast("list[object]", body["away"])
         body["away"] = [_with_times(each, f"away.{index}.") for index, each in enumerate(away)]
-    spec = validated(WhatIfRequest, _with_times(body, ""))
+    spec = parse_document(WhatIfRequest, _with_times(body, ""))
     if spec.timezone:
-        parse_field("timezone", zone, spec.timezone)
+        parse_field("timezone", get_zone, spec.timezone)
     return spec
 
 
@@ -143,7 +143,7 @@ def _with_times(data: Any, path: str) -> Any:
     if not isinstance(data, dict):
         return data
     try:
-        times: Any = with_offsets({key: data[key] for key in ("from", "to") if key in data})
+        times: Any = add_time_offsets({key: data[key] for key in ("from", "to") if key in data})
     except SpecError as error:
         raise SpecError([(path + field, message) for field, message in error.errors]) from None
     return data | times
@@ -153,29 +153,33 @@ def _resolve_period(spec: WhatIfRequest, now: TimeNs) -> tuple[TimeNs, TimeNs]:
     """Return the period. It begins no earlier than the next second, and by default includes the absences. Raises
     SpecError."""
     start = max(spec.start or 0, now - now % SECOND + SECOND)
-    latest = min(start + MAX_DAYS * DAY, END)
+    latest = min(start + MAX_DAYS * DAY, END_OF_SCHEDULES_NS)
     end = spec.end
     if end is None:
         end = min(max([start + DEFAULT_DAYS * DAY, *(each.end or 0 for each in spec.away)]), latest)
     if end <= start:
-        raise SpecError([("to", f"must be after {rfc3339(start)}: the period lies in the future")])
+        raise SpecError([("to", f"must be after {format_rfc3339(start)}: the period lies in the future")])
     if end > latest:
-        raise SpecError([("to", f"must be {rfc3339(latest)} or earlier: a period has at most {MAX_DAYS} days")])
+        raise SpecError([("to", f"must be {format_rfc3339(latest)} or earlier: a period has at most {MAX_DAYS} days")])
     return start, end
 
 
-def _resolve_absences(spec: WhatIfRequest, members: Sequence[Member], start: TimeNs, end: TimeNs) -> list[Absence]:
+def _resolve_absences(spec: WhatIfRequest, members: Sequence[Member], start: TimeNs, end: TimeNs) -> list[NodeAbsence]:
     """Return when which nodes are away. Raises SpecError."""
     known = {member.name for member in members}
-    absences = [Absence(frozenset(each.nodes), each.start or start, each.end or END) for each in spec.away]
+    absences = [
+        NodeAbsence(frozenset(each.nodes), each.start or start, each.end or END_OF_SCHEDULES_NS) for each in spec.away
+    ]
     errors: list[tuple[str, str]] = []
     for index, (nodes, since, until) in enumerate(absences):
         if unknown := nodes - known:
             errors.append((f"away.{index}.nodes", f"there is no node {min(unknown)!r}: dkron node list shows them"))
         if until <= max(since, start):
-            errors.append((f"away.{index}.to", f"must be after {rfc3339(max(since, start))}"))
+            errors.append((f"away.{index}.to", f"must be after {format_rfc3339(max(since, start))}"))
         elif since >= end:
-            errors.append((f"away.{index}.from", f"is after the period, which ends at {rfc3339(end)}: set a later to"))
+            errors.append(
+                (f"away.{index}.from", f"is after the period, which ends at {format_rfc3339(end)}: set a later to")
+            )
     if errors:
         raise SpecError(errors)
     return absences

@@ -9,19 +9,19 @@ from typing import Final, NamedTuple
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Trigger
-from dkronpy.core.planner.missing_nodes import MAX_AWAITING, longest_wait
-from dkronpy.core.planner.placement.targeting import Candidates, MatchingNodes
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, max_node_wait
+from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.schedule.base import END
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import DurationNs, TimeNs
-from dkronpy.features.whatif.forecast.courses import Course, Effect, Effects
-from dkronpy.util.work import Work
+from dkronpy.features.whatif.forecast.fire_series import Effect, EffectSummary, FireSeries
+from dkronpy.util.work import IncrementalWork
 
 _QUEUEING_POLICIES: Final = (Concurrency.ALLOW, Concurrency.QUEUE)
 """The policies that let more than one run wait."""
 
 
-class Absence(NamedTuple):
+class NodeAbsence(NamedTuple):
     """Nodes that get no runs in the period [start, end)."""
 
     nodes: frozenset[str]
@@ -29,7 +29,7 @@ class Absence(NamedTuple):
     end: TimeNs
 
 
-class Shortage(NamedTuple):
+class NodeShortage(NamedTuple):
     """A time [start, end) in which a job lacks nodes, and what that does to its runs. With `NO_NODE`, some may wait."""
 
     start: TimeNs
@@ -37,12 +37,12 @@ class Shortage(NamedTuple):
     effect: Effect
 
 
-class Fleet:
+class NodeAvailability:
     """Says which nodes are available when. Apart from the given absences, the nodes stay as they are now."""
 
-    def __init__(self, members: Sequence[Member], drained: Collection[str], absences: Sequence[Absence]) -> None:
-        alive = [member.name for member in members if member.alive]
-        self._usual = Candidates(members, drained, alive)
+    def __init__(self, members: Sequence[Member], drained: Collection[str], absences: Sequence[NodeAbsence]) -> None:
+        alive = [member.name for member in members if member.is_alive]
+        self._usual = CandidateNodes(members, drained, alive)
         self.absences = absences
         times = sorted({time for absence in absences for time in (absence.start, absence.end)})
         self._phases = [
@@ -50,16 +50,20 @@ class Fleet:
             for start, end in pairwise(times)
             if (away := {node for each in absences if each.start <= start < each.end for node in each.nodes})
         ]
-        self._shortages: dict[tuple[int, tuple[str, ...]], tuple[Shortage, ...]] = {}
+        self._shortages: dict[tuple[int, tuple[str, ...]], tuple[NodeShortage, ...]] = {}
 
-    def shortages(self, old: Job | None, job: Job) -> tuple[Shortage, ...]:
+    def shortages(self, old: Job | None, job: Job) -> tuple[NodeShortage, ...]:
         """Return the periods in which the changed `job` would lack nodes, in order. `old` is its current version."""
-        if job.external or (usual := self._matching_nodes(job)) is None:
+        if job.is_external or (usual := self._matching_nodes(job)) is None:
             return ()
         if not usual.alive:
             # If the job already has no node, that is not an effect of the change.
-            old_nodes = None if old is None or old.external or old.disabled or old.shadow else self._matching_nodes(old)
-            return (Shortage(0, END, Effect.NO_NODE),) if old_nodes is None or old_nodes.alive else ()
+            old_nodes = (
+                None if old is None or old.is_external or old.disabled or old.shadow else self._matching_nodes(old)
+            )
+            return (
+                (NodeShortage(0, END_OF_SCHEDULES_NS, Effect.NO_NODE),) if old_nodes is None or old_nodes.alive else ()
+            )
         key = usual.limit, tuple(usual.alive)
         if key not in self._shortages:
             self._shortages[key] = self._during_absences(usual)
@@ -67,13 +71,13 @@ class Fleet:
 
     def _matching_nodes(self, job: Job) -> MatchingNodes | None:
         try:
-            return self._usual.of(job)
+            return self._usual.for_job(job)
         except ValueError:
             return None  # this version can't read the job's tags
 
-    def _during_absences(self, usual: MatchingNodes) -> tuple[Shortage, ...]:
+    def _during_absences(self, usual: MatchingNodes) -> tuple[NodeShortage, ...]:
         nodes = set(usual.alive)
-        shortages: list[Shortage] = []
+        shortages: list[NodeShortage] = []
         for start, end, away in self._phases:
             if (remaining := len(nodes - away)) == len(nodes):
                 continue
@@ -83,35 +87,39 @@ class Fleet:
                 effect = Effect.FEWER_NODES if remaining else Effect.NO_NODE
             if shortages and (shortages[-1].end, shortages[-1].effect) == (start, effect):
                 start = shortages.pop().start
-            shortages.append(Shortage(start, end, effect))
+            shortages.append(NodeShortage(start, end, effect))
         return tuple(shortages)
 
 
-class WaitingRule(NamedTuple):
+class NodeWaitPolicy(NamedTuple):
     """Says how long a job's runs wait for a node, and how many may wait at a time."""
 
-    longest: DurationNs
-    most: int
+    max_wait: DurationNs
+    max_runs: int
 
     @classmethod
-    def of(cls, job: Job) -> WaitingRule:
+    def of(cls, job: Job) -> NodeWaitPolicy:
         several = job.concurrency in _QUEUEING_POLICIES and job.catchup.policy is not CatchupPolicy.LATEST
-        return cls(longest_wait(job, readable_schedule(job), Trigger.SCHEDULE), MAX_AWAITING if several else 1)
+        return cls(
+            max_node_wait(job, readable_schedule(job), Trigger.SCHEDULE), MAX_FIRES_AWAITING_NODE if several else 1
+        )
 
 
-def losses(series: Course, shortages: Sequence[Shortage], rule: WaitingRule, end: TimeNs) -> Work[Effects]:
+def shortage_effects(
+    series: FireSeries, shortages: Sequence[NodeShortage], rule: NodeWaitPolicy, end: TimeNs
+) -> IncrementalWork[EffectSummary]:
     """Return what the shortages do to a job's scheduled runs before `end`."""
-    effects = Effects()
+    effects = EffectSummary()
     for start, back, effect in shortages:
-        first, last = series.before(min(start, end)), series.before(min(back, end))
+        first, last = series.count_before(min(start, end)), series.count_before(min(back, end))
         waiting = 0
-        if effect is Effect.NO_NODE and back < END:
+        if effect is Effect.NO_NODE and back < END_OF_SCHEDULES_NS:
             # The last runs of the shortage can wait until the node is back.
-            since = max(start, back - rule.longest)
-            waiting = min(last - series.before(min(since, end)), rule.most)
+            since = max(start, back - rule.max_wait)
+            waiting = min(last - series.count_before(min(since, end)), rule.max_runs)
         if waiting:
-            effects.add(Effect.WAITING, series.fire(last - waiting), waiting, back)
+            effects.add(Effect.WAITING, series.nth_fire(last - waiting), waiting, back)
         if runs := last - first - waiting:
-            effects.add(effect, series.fire(first), runs)
+            effects.add(effect, series.nth_fire(first), runs)
         yield
     return effects

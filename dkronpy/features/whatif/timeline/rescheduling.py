@@ -5,26 +5,26 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.base import Shifted
-from dkronpy.core.schedule.rewriting import moved
+from dkronpy.core.schedule.base import ShiftedSchedule
+from dkronpy.core.schedule.rewriting import move_schedule
 from dkronpy.core.values.units import TimeNs
 
 
-def rescheduled(job: Job, fire: TimeNs, to: TimeNs) -> Job:
+def reschedule(job: Job, fire: TimeNs, to: TimeNs) -> Job:
     """Return the job with `fire` moved to `to`. Schedules without that fire stay unchanged. Raises ScheduleError."""
-    schedule = compiled(job)
+    schedule = compile_schedule(job)
     if job.dependency is not None or schedule.next(fire - 1) != fire:
         raise ScheduleError("the job has no fire at that time: choose one of its next fires", "fire")
     # A job's `spread` shifts all its fires, but the text of its schedule has the unshifted times.
-    spread = schedule.shift if job.spread and isinstance(schedule, Shifted) else 0
+    spread = schedule.shift if job.spread and isinstance(schedule, ShiftedSchedule) else 0
     fire, to, name = fire - spread, to - spread, job.hash_id or job.name
 
     def rewrite(text: str, timezone: str) -> str:
         if not text or parse(text, timezone, job=name, hash=job.hash).next(fire - 1) != fire:
             return text
-        return moved(text, timezone, fire, to, job=name, hash=job.hash)
+        return move_schedule(text, timezone, fire, to, job=name, hash=job.hash)
 
     entries = (replace(each, schedule=rewrite(each.schedule, each.timezone or job.timezone)) for each in job.schedules)
     return replace(job, schedule=rewrite(job.schedule, job.timezone), schedules=tuple(entries))

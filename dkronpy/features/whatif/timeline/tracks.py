@@ -14,23 +14,24 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, Reason, State
 from dkronpy.core.planner.counters import usual_duration
-from dkronpy.core.planner.placement.targeting import Candidates
+from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.planner.timing.minutes import bursts
+from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
-from dkronpy.util.work import Work
+from dkronpy.util.work import IncrementalWork
 
-COMING: Final = "coming"
+COMING_STATE: Final = "coming"
 """The state of a fire that is not due yet."""
-POSSIBLE: Final = "possible"
+POSSIBLE_STATE: Final = "possible"
 """The state of a future fire on a node or group that is only one of several candidates."""
-MAX_STEPS: Final = 60_000
+MAX_FORECAST_STEPS: Final = 60_000
 """A step places one fire, or one burst of close fires, on one track."""
-MAX_STEPS_OF_JOB: Final = 10_000
+MAX_FORECAST_STEPS_PER_JOB: Final = 10_000
 _STATES_WORST_FIRST: Final = (
     State.RUNNING, State.DISPATCHED, State.FAILED, State.TIMED_OUT, State.LOST, State.KILLED, State.MISSED,
     State.QUEUED, State.SUCCESS, State.SKIPPED,
@@ -51,12 +52,12 @@ class Track:
 
     kind: TrackKind
     name: str
-    places: int = 1
+    slots: int = 1
     jobs: dict[str, bool] = field(default_factory=dict[str, bool])
     """The jobs that may run here, and whether they are sure to."""
 
 
-class Stretch(msgspec.Struct, frozen=True, gc=False):
+class RunInterval(msgspec.Struct, frozen=True, gc=False):
     """The time that one run takes, or `count` fires together. `run` is None for future fires."""
 
     start: TimeNs
@@ -67,87 +68,91 @@ class Stretch(msgspec.Struct, frozen=True, gc=False):
     run: Execution | None = None
 
 
-class Forecast(NamedTuple):
+class FireForecast(NamedTuple):
     """The future fires by job. `truncated_at` has the time from which a job's fires are missing, due to work limits."""
 
-    fires: dict[str, list[Stretch]]
-    cut: dict[str, TimeNs]
+    fires: dict[str, list[RunInterval]]
+    truncated_at: dict[str, TimeNs]
 
-    def on(self, track: Track) -> Work[list[Stretch]]:
-        intervals: list[Stretch] = []
+    def intervals_on(self, track: Track) -> IncrementalWork[list[RunInterval]]:
+        intervals: list[RunInterval] = []
         for name, is_certain in track.jobs.items():
             fires = self.fires.get(name, ())
-            intervals += fires if is_certain else [msgspec.structs.replace(each, state=POSSIBLE) for each in fires]
+            intervals += (
+                fires if is_certain else [msgspec.structs.replace(each, state=POSSIBLE_STATE) for each in fires]
+            )
             yield
         return intervals
 
     def known_until(self, track: Track) -> TimeNs | None:
         """Return the time from which fires are missing on the track, if any are."""
-        return min((self.cut[name] for name in self.cut.keys() & track.jobs.keys()), default=None)
+        return min((self.truncated_at[name] for name in self.truncated_at.keys() & track.jobs.keys()), default=None)
 
 
 @dataclass(frozen=True)
-class Outlook:
+class TimelineBuilder:
     """The jobs by name, and all that decides when, where and for how long they run."""
 
     jobs: Mapping[str, Job]
     state: Callable[[str], JobState]
     exclusions: Exclusions
-    candidates: Candidates
-    places: Mapping[str, int]
+    candidates: CandidateNodes
+    group_slots: Mapping[str, int]
     """The number of slots of each defined concurrency group."""
     now: TimeNs
 
-    def usual(self, name: str) -> DurationNs:
+    def expected_duration(self, name: str) -> DurationNs:
         """Return a run's usual duration, or the longest duration while few are known, or 0 if no run has succeeded."""
         state = self.state(name)
         return usual_duration(state) or state.longest
 
-    def homes(self, kind: TrackKind, job: Job) -> tuple[Sequence[str], bool]:
+    def track_names(self, kind: TrackKind, job: Job) -> tuple[Sequence[str], bool]:
         """Return the tracks on which a job may run, and whether it is sure to run on all of them."""
         if kind is TrackKind.JOB:
             return (job.name,), True
         if kind is TrackKind.GROUP:
             return job.concurrency_groups, len(job.concurrency_groups) == 1
         try:
-            nodes = self.candidates.of(job)
+            nodes = self.candidates.for_job(job)
         except ValueError:
             return (), False  # this version can't read the job's tags
-        return () if job.external else nodes.alive, nodes.limit >= len(nodes.alive)
+        return () if job.is_external else nodes.alive, nodes.limit >= len(nodes.alive)
 
-    def tracks(self, kind: TrackKind, jobs: Iterable[Job]) -> Work[dict[str, Track]]:
+    def build_tracks(self, kind: TrackKind, jobs: Iterable[Job]) -> IncrementalWork[dict[str, Track]]:
         """Return the tracks on which these jobs may run, by name."""
         tracks: dict[str, Track] = {}
         for job in jobs:
-            names, is_certain = self.homes(kind, job)
+            names, is_certain = self.track_names(kind, job)
             for name in names:
                 if name not in tracks:
-                    tracks[name] = Track(kind, name, self.places.get(name, 1) if kind is TrackKind.GROUP else 1)
+                    tracks[name] = Track(kind, name, self.group_slots.get(name, 1) if kind is TrackKind.GROUP else 1)
                 tracks[name].jobs[job.name] = is_certain
             yield
         return tracks
 
-    def forecast(self, tracks: Iterable[Track], start: TimeNs, end: TimeNs, unit: DurationNs) -> Work[Forecast]:
+    def forecast(
+        self, tracks: Iterable[Track], start: TimeNs, end: TimeNs, unit: DurationNs
+    ) -> IncrementalWork[FireForecast]:
         """Find the fires of the tracks' jobs whose runs fall into [start, end). Fires within one `unit` of time form
         one interval. They are found in the order of time, so the work limits only cut off the latest fires."""
         weights = Counter[str]()
         for track in tracks:
             weights.update(track.jobs.keys())
             yield
-        heap: list[tuple[int, str, int, Stretch, Iterator[tuple[Stretch, int]]]] = []
+        heap: list[tuple[int, str, int, RunInterval, Iterator[tuple[RunInterval, int]]]] = []
 
-        def advance(steps: Iterator[tuple[Stretch, int]]) -> None:
+        def advance(steps: Iterator[tuple[RunInterval, int]]) -> None:
             for interval, cost in islice(steps, 1):
                 heapq.heappush(heap, (interval.start, interval.job, cost, interval, steps))
 
         for name in weights:
             advance(self._future_intervals(self.jobs[name], start, end, unit))
             yield
-        forecast, spent, total = Forecast({}, {}), Counter[str](), 0
+        forecast, spent, total = FireForecast({}, {}), Counter[str](), 0
         while heap:
             time, name, cost, interval, steps = heapq.heappop(heap)
-            if total >= MAX_STEPS or spent[name] >= MAX_STEPS_OF_JOB:
-                forecast.cut[name] = time
+            if total >= MAX_FORECAST_STEPS or spent[name] >= MAX_FORECAST_STEPS_PER_JOB:
+                forecast.truncated_at[name] = time
             else:
                 spent[name] += cost
                 total += cost + weights[name] - 1
@@ -159,23 +164,25 @@ class Outlook:
 
     def _future_intervals(
         self, job: Job, start: TimeNs, end: TimeNs, unit: DurationNs
-    ) -> Iterator[tuple[Stretch, int]]:
+    ) -> Iterator[tuple[RunInterval, int]]:
         """Yield the job's intervals, each with its cost in steps. Fires that a calendar excludes have a count of 0."""
         if job.shadow or (schedule := readable_schedule(job)) is None:
             return
         if job.ephemeral and (only := self.exclusions.next_fire(job, schedule, self.now)) is not None:
             end = min(end, only + 1)
-        if not (arithmetic := schedule.arithmetic):
+        if not (arithmetic := schedule.has_fast_count):
             unit = min(unit, MINUTE)
-        usual = self.usual(job.name)
-        for fire, count in bursts(job, schedule, self.exclusions, max(start - usual, self.now + 1), end, unit):
+        usual = self.expected_duration(job.name)
+        for fire, count in count_fires_by_interval(
+            job, schedule, self.exclusions, max(start - usual, self.now + 1), end, unit
+        ):
             stop = max(fire + usual, fire - fire % unit + unit if count > 1 else fire)
-            yield Stretch(fire, stop, job.name, COMING, count), 1 if arithmetic else max(count, 1)
+            yield RunInterval(fire, stop, job.name, COMING_STATE, count), 1 if arithmetic else max(count, 1)
 
-    def past(self, track: Track, executions: Iterable[Execution]) -> Work[list[Stretch]]:
+    def past_intervals(self, track: Track, executions: Iterable[Execution]) -> IncrementalWork[list[RunInterval]]:
         """Return the intervals of executions on a track. One attempt on several nodes gives one interval, with the
         worst state. A running execution is expected to take its usual time."""
-        attempts: dict[tuple[str, int, int], Stretch] = {}
+        attempts: dict[tuple[str, int, int], RunInterval] = {}
         for run in executions:
             in_other_group = track.kind is TrackKind.GROUP and run.concurrency_group not in ("", track.name)
             if run.job in self.jobs and run.reason != Reason.SHADOW and not in_other_group:
@@ -188,14 +195,14 @@ class Outlook:
             yield
         return [*attempts.values()]
 
-    def _to_interval(self, run: Execution) -> Stretch:
+    def _to_interval(self, run: Execution) -> RunInterval:
         due = run.fire or run.group
-        if not run.state.ran:
-            state = State.MISSED if run.left_out else run.state
-            return Stretch(due, max(run.last, due), run.job, state, run.count, run)
+        if not run.state.may_have_run:
+            state = State.MISSED if run.counts_as_missed else run.state
+            return RunInterval(due, max(run.last, due), run.job, state, run.count, run)
         start = run.started or min(run.decided or due, self.now)
-        if run.state.final:
+        if run.state.is_final:
             end = run.finished or start
         else:
-            end = max(self.now, start + self.usual(run.job) if run.state is State.RUNNING else 0)
-        return Stretch(start, max(start, end), run.job, run.state, 1, run)
+            end = max(self.now, start + self.expected_duration(run.job) if run.state is State.RUNNING else 0)
+        return RunInterval(start, max(start, end), run.job, run.state, 1, run)

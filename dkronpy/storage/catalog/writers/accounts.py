@@ -9,31 +9,40 @@ from typing import Final, Generic, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.credentials import TokenRecord, WebSession, digest_of, new_token
-from dkronpy.core.model.auth.roles import BUILT_IN, Role
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import TokenRecord, WebSession, generate_token, hash_token
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, Role
 from dkronpy.core.values.differences import FieldValues
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
-from dkronpy.storage.catalog.mirror import Change, Mirror
-from dkronpy.storage.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, guard
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.writing import (
+    HasDependentsError,
+    JobError,
+    NamedRecords,
+    RecordExistsError,
+    Writer,
+    guard_unchanged,
+)
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 from dkronpy.util.plain_text import join_names
 
 # ---- Notes when records were last used, and from where, without a write for each use.
 
-Used = TypeVar("Used", TokenRecord, WebSession)
+CredentialT = TypeVar("CredentialT", TokenRecord, WebSession)
 
-APART: Final = 5 * MINUTE
+MIN_USE_INTERVAL_NS: Final = 5 * MINUTE
 """After a record's last use was stored, no further use is stored for this long."""
 
 
-class Uses(Writer, Generic[Used]):
+class LastUseTracker(Writer, Generic[CredentialT]):
     """Collects the uses of tokens or sessions in memory. `Catalog.run` calls `flush` periodically."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], kind: RecordKind[str, Used]) -> None:
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], kind: RecordKind[str, CredentialT]
+    ) -> None:
         super().__init__(store, mirror, now)
         self._kind = kind
         self._pending: dict[str, tuple[TimeNs, str]] = {}
@@ -43,12 +52,12 @@ class Uses(Writer, Generic[Used]):
         """Note that a request from this address has used a record."""
         self._pending[id] = self._now(), address
 
-    async def write(self) -> None:
+    async def flush(self) -> None:
         """Write the last use of each record, unless a use was stored in the last minutes. Raises StoreError."""
         for id, use in [*self._pending.items()]:
             record = self._mirror.get(self._kind, id)
             if record is not None:
-                if self._now() - record.value.used < APART:
+                if self._now() - record.value.used < MIN_USE_INTERVAL_NS:
                     continue
                 await self._update(self._kind, id, functools.partial(_with_use, *use))
             # A newer use may have been noted during the write.
@@ -56,7 +65,7 @@ class Uses(Writer, Generic[Used]):
                 del self._pending[id]
 
 
-def _with_use(at: TimeNs, address: str, record: Used | None) -> Used | None:
+def _with_use(at: TimeNs, address: str, record: CredentialT | None) -> CredentialT | None:
     """Return the record with this use, unless the record was used or created later."""
     if record is None or at <= max(record.used, record.since):
         return record
@@ -66,22 +75,22 @@ def _with_use(at: TimeNs, address: str, record: Used | None) -> Used | None:
 # ---- The roles that administrators define, in addition to the built-in roles.
 
 
-class Roles(NamedRecords[Role]):
+class RoleWriter(NamedRecords[Role]):
     _audited_as = ObjectKind.ROLE
 
     @property
     def _kind(self) -> RecordKind[str, Role]:
         return self._keys.role
 
-    def _values(self, name: str, record: Role) -> FieldValues:
-        return {field: value for field, value in record.document().items() if field != "name"}
+    def _audit_values(self, name: str, record: Role) -> FieldValues:
+        return {field: value for field, value in record.to_document().items() if field != "name"}
 
     async def put(self, role: Role, *, by: str) -> tuple[Role | None, Role]:
         """Write a role that is not built in. Return the old and the new role."""
 
         def make(old: Role | None) -> Role:
             new = replace(role, since=self._now(), by=by)
-            return new if old is None or old.document() != new.document() else old
+            return new if old is None or old.to_document() != new.to_document() else old
 
         return await self._put(role.name, make, by=by)
 
@@ -91,7 +100,7 @@ class Roles(NamedRecords[Role]):
 
         def check(_: Role | None) -> None:
             if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has(name)):
-                raise HasDependents("tokens", f"tokens have role {name!r}: {join_names(users)}; revoke them first")
+                raise HasDependentsError("tokens", f"tokens have role {name!r}: {join_names(users)}; revoke them first")
 
         return await self._delete(name, check, by=by)
 
@@ -99,23 +108,23 @@ class Roles(NamedRecords[Role]):
 def all_roles(mirror: Mirror) -> dict[str, Role]:
     """Return every role by name, the built-in roles first."""
     stored = {name: role.value for name, role in sorted(mirror.roles.items())}
-    return {**BUILT_IN, **{name: role for name, role in stored.items() if name not in BUILT_IN}}
+    return {**BUILT_IN_ROLES, **{name: role for name, role in stored.items() if name not in BUILT_IN_ROLES}}
 
 
 # ---- Tokens that administrators make.
 
-REMEMBERED: Final = 30 * DAY
+REVOKED_TOKEN_RETENTION_NS: Final = 30 * DAY
 """The record of a revoked token is kept this long, so that clients can be told why the token is rejected."""
 _MAX_PRUNED_TOKENS: Final = 5
 """Creating a token also deletes up to this many records of tokens that were revoked long ago."""
 
 
-class Tokens(NamedRecords[TokenRecord]):
+class TokenWriter(NamedRecords[TokenRecord]):
     _audited_as = ObjectKind.TOKEN
 
     def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         super().__init__(store, mirror, now)
-        self.uses = Uses(store, mirror, now, self._kind)
+        self.uses = LastUseTracker(store, mirror, now, self._kind)
         self._names: dict[str, str] | None = None
         """A cache of the token names by digest. It is dropped when a token changes."""
         mirror.subscribe(self._on_changes, self._kind)
@@ -124,13 +133,13 @@ class Tokens(NamedRecords[TokenRecord]):
     def _kind(self) -> RecordKind[str, TokenRecord]:
         return self._keys.token
 
-    def _values(self, name: str, record: TokenRecord) -> FieldValues:
-        return {"roles": record.roles, "expires_at": rfc3339(record.expires) if record.expires else "never"}
+    def _audit_values(self, name: str, record: TokenRecord) -> FieldValues:
+        return {"roles": record.roles, "expires_at": format_rfc3339(record.expires) if record.expires else "never"}
 
     def _content(self, record: TokenRecord) -> TokenRecord | None:
         return None if record.revoked else record
 
-    def _on_changes(self, _: Sequence[Change]) -> None:
+    def _on_changes(self, _: Sequence[RecordChange]) -> None:
         self._names = None
 
     def find(self, digest: str) -> tuple[str, TokenRecord] | None:
@@ -143,22 +152,24 @@ class Tokens(NamedRecords[TokenRecord]):
     async def create(self, name: str, roles: Sequence[str], expires: TimeNs, *, by: str) -> tuple[str, TokenRecord]:
         """Make a token that has these roles until it `expires` (0: for ever). Return its text, which can't be read
         again later, and its record. Raises RecordExistsError, and JobError if there is no such role."""
-        text = new_token()
+        text = generate_token()
         while True:
             now = self._now()
             self._check_roles(roles)
             existing = self._mirror.tokens.get(name)
             if existing is not None and not existing.value.revoked:
-                raise NameTaken("name", f"there is a token {name!r} already: revoke it, or choose another name")
-            record = TokenRecord(digest_of(text), tuple(dict.fromkeys(roles)), now, by, expires)
+                raise RecordExistsError("name", f"there is a token {name!r} already: revoke it, or choose another name")
+            record = TokenRecord(hash_token(text), tuple(dict.fromkeys(roles)), now, by, expires)
             key = self._keys.token(name)
-            role_guards = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
-            guards = [guard(key, existing), *role_guards]
+            role_guards = [
+                guard_unchanged(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles
+            ]
+            guards = [guard_unchanged(key, existing), *role_guards]
             operations: list[Operation] = [Put(key, encode(record))]
-            detail, values = ", ".join(record.roles), self._values(name, record)
-            operations.append(self._audit(by, Action.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
+            detail, values = ", ".join(record.roles), self._audit_values(name, record)
+            operations.append(self._audit(by, AuditAction.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
             for old in self._find_prunable(now, name):
-                guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
+                guards.append(guard_unchanged(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
             # Writing the roles again, unchanged, stops a deletion that began before the token was there.
             stored = [await self._store.get(role.key) for role in role_guards]
@@ -175,7 +186,11 @@ class Tokens(NamedRecords[TokenRecord]):
     def _find_prunable(self, now: TimeNs, new_name: str) -> list[str]:
         """Return the names of a few tokens that were revoked long ago, except for the token that is being created."""
         tokens = self._mirror.tokens.items()
-        old = [name for name, token in tokens if 0 < token.value.revoked < now - REMEMBERED and name != new_name]
+        old = [
+            name
+            for name, token in tokens
+            if 0 < token.value.revoked < now - REVOKED_TOKEN_RETENTION_NS and name != new_name
+        ]
         return old[:_MAX_PRUNED_TOKENS]
 
     async def revoke(self, name: str, *, by: str) -> TokenRecord | None:
@@ -194,18 +209,18 @@ _MAX_PRUNED_SESSIONS: Final = 20
 """Beginning a session also deletes up to this many expired sessions."""
 
 
-class WebSessions(Writer):
+class WebSessionWriter(Writer):
     def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         super().__init__(store, mirror, now)
-        self.uses = Uses(store, mirror, now, self._keys.session)
+        self.uses = LastUseTracker(store, mirror, now, self._keys.session)
 
     def find(self, cookie: str) -> tuple[str, WebSession] | None:
         """Return the id and the record of the session with this cookie, or None if it has ended."""
-        id = digest_of(cookie)
+        id = hash_token(cookie)
         session = self._mirror.sessions.get(id)
         return None if session is None or session.value.expires <= self._now() else (id, session.value)
 
-    def open(self) -> dict[str, WebSession]:
+    def list_active(self) -> dict[str, WebSession]:
         """Return the sessions that have not ended, by id, the newest first."""
         now = self._now()
         sessions = {id: session.value for id, session in self._mirror.sessions.items() if session.value.expires > now}
@@ -214,13 +229,15 @@ class WebSessions(Writer):
     async def begin(self, session: WebSession, roles: Sequence[str]) -> str:
         """Store a new session and return its cookie. The audit event records the user's `roles`."""
         cookie = secrets.token_urlsafe(32)
-        key = self._keys.session(digest_of(cookie))
+        key = self._keys.session(hash_token(cookie))
         now = self._now()
         old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_MAX_PRUNED_SESSIONS]
         operations: list[Operation] = [Put(key, encode(session))]
         operations += [Delete(self._keys.session(id)) for id in old]
-        values = {"groups": session.groups, "roles": roles, "expires_at": rfc3339(session.expires)}
-        operations.append(self._audit(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name, new=values))
+        values = {"groups": session.groups, "roles": roles, "expires_at": format_rfc3339(session.expires)}
+        operations.append(
+            self._audit(session.name, AuditAction.SIGNED_IN, ObjectKind.SESSION, session.name, new=values)
+        )
         await self._commit([Guard(key, 0)], operations)
         return cookie
 
@@ -235,7 +252,7 @@ class WebSessions(Writer):
         return old
 
     def _audit_end(self, by: str, name: str) -> Put:
-        return self._audit(by, Action.SIGNED_OUT if by == name else Action.ENDED, ObjectKind.SESSION, name)
+        return self._audit(by, AuditAction.SIGNED_OUT if by == name else AuditAction.ENDED, ObjectKind.SESSION, name)
 
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
         """End the sessions that began with this sign-in at the identity provider, or all of the user's sessions if
@@ -251,7 +268,7 @@ class WebSessions(Writer):
 
     async def end_all(self, should_end: Callable[[WebSession], bool], *, by: str) -> int:
         """End the sessions for which `should_end` returns true, and return their number."""
-        ended = [id for id, session in self.open().items() if should_end(session)]
+        ended = [id for id, session in self.list_active().items() if should_end(session)]
         for id in ended:
             await self.end(id, by=by)
         return len(ended)

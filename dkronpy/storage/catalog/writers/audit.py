@@ -10,36 +10,36 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
+from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS, AuditAction, AuditEvent, ObjectKind
 from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import ORIGIN, Writer, audit_id
-from dkronpy.storage.store.contract import MAX_PARTS, OutcomeUnknown, Put, Store, StoreError
-from dkronpy.util.logs import FirstFailure
+from dkronpy.storage.catalog.writing import REQUEST_ORIGIN, Writer, audit_id
+from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, OutcomeUnknownError, Put, Store, StoreError
+from dkronpy.util.logs import FirstFailureLogger
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
 
-    from dkronpy.storage.store.contract import Entry, Event, Guard, Operation, Page
+    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreEntry, StoreEvent
 
 log = logging.getLogger(__name__)
 
 # ---- Events for actions that change nothing in the store, such as requests that were refused.
 
-ROW: Final = 10 * MINUTE
+DEDUPLICATION_WINDOW_NS: Final = 10 * MINUTE
 """Within a window of this length, repetitions of an action are counted in one event."""
-OF_ADDRESS: Final = 20
+MAX_REFUSALS_PER_ADDRESS: Final = 20
 """The number of events that refused requests from one address can create in a window. Further refusals are only
 counted, so that strangers can't fill the store."""
-OF_ALL: Final = 200
+MAX_REFUSALS_PER_WINDOW: Final = 200
 """The number of events that refused requests from all addresses together can create in a window."""
-PAUSE: Final = 0.5
-LAST: Final = 3.0
-_EVENTS_PER_COMMIT: Final = MAX_PARTS // 2
+FLUSH_INTERVAL_SECONDS: Final = 0.5
+SHUTDOWN_FLUSH_TIMEOUT_SECONDS: Final = 3.0
+_EVENTS_PER_COMMIT: Final = MAX_COMMIT_PARTS // 2
 _MAX_TEXT_CHARS: Final = 200
 
-Archive = Callable[[str, AuditEntry], None]
+Archive = Callable[[str, AuditEvent], None]
 """A function that keeps an audit event, given with its id, outside of the store."""
 
 
@@ -50,27 +50,34 @@ class Auditor(Writer):
         super().__init__(store, mirror, now)
         self._archive = archive
         self._window_start = 0
-        self._ids_by_template: dict[AuditEntry, str] = {}
+        self._ids_by_template: dict[AuditEvent, str] = {}
         """The id of each event in the current window, by its template, which is the event without its time."""
         self._refusal_counts = Counter[str]()
         """The number of events for refusals in the current window, by address."""
-        self._window_events: dict[str, AuditEntry] = {}
+        self._window_events: dict[str, AuditEvent] = {}
         """The events of the current window with their latest counts, by id."""
-        self._unwritten: dict[str, AuditEntry] = {}
+        self._unwritten: dict[str, AuditEvent] = {}
         self._has_unwritten = asyncio.Event()
 
-    def note(self, by: str, action: Action, kind: ObjectKind, name: str = "", detail: str = "") -> None:
+    def record(self, by: str, action: AuditAction, kind: ObjectKind, name: str = "", detail: str = "") -> None:
         """Record what somebody did. If the same happened before in the current window, only count it."""
         now = self._now()
-        if not self._window_start <= now < self._window_start + ROW:
+        if not self._window_start <= now < self._window_start + DEDUPLICATION_WINDOW_NS:
             self._window_start = now
             self._ids_by_template.clear()
             self._refusal_counts.clear()
             self._window_events.clear()
-        template = AuditEntry(
-            0, _sanitize(by), action, kind, _sanitize(name), "", _sanitize(detail)[:MAX_DETAIL], ORIGIN.get()
+        template = AuditEvent(
+            0,
+            _sanitize(by),
+            action,
+            kind,
+            _sanitize(name),
+            "",
+            _sanitize(detail)[:MAX_DETAIL_CHARS],
+            REQUEST_ORIGIN.get(),
         )
-        if not template.allowed:
+        if not template.was_allowed:
             template = self._limit_refusal(template)
         if (id := self._ids_by_template.get(template)) is None:
             event = msgspec.structs.replace(template, at=now)
@@ -80,23 +87,23 @@ class Auditor(Writer):
             event = msgspec.structs.replace(event, count=event.count + 1)
         self._window_events[id] = self._unwritten[id] = event
         # Of many refusals, only the 1st, 2nd, 4th, 8th … is archived.
-        if self._archive is not None and (event.allowed or event.count & (event.count - 1) == 0):
+        if self._archive is not None and (event.was_allowed or event.count & (event.count - 1) == 0):
             self._archive(id, event)
         self._has_unwritten.set()
 
-    def _limit_refusal(self, template: AuditEntry) -> AuditEntry:
+    def _limit_refusal(self, template: AuditEvent) -> AuditEvent:
         """Return the template under which a refusal is counted. Beyond the limits it has fewer details."""
-        if template not in self._ids_by_template and self._refusal_counts[template.origin] >= OF_ADDRESS:
-            template = AuditEntry(0, template.by, template.action, template.kind, origin=template.origin)
-        if template not in self._ids_by_template and self._refusal_counts.total() >= OF_ALL:
-            template = AuditEntry(0, "", template.action, template.kind)
+        if template not in self._ids_by_template and self._refusal_counts[template.origin] >= MAX_REFUSALS_PER_ADDRESS:
+            template = AuditEvent(0, template.by, template.action, template.kind, origin=template.origin)
+        if template not in self._ids_by_template and self._refusal_counts.total() >= MAX_REFUSALS_PER_WINDOW:
+            template = AuditEvent(0, "", template.action, template.kind)
         if template not in self._ids_by_template:
             self._refusal_counts[template.origin] += 1
         return template
 
     async def run(self) -> None:
         """Write recorded events until the task is cancelled. Then try briefly to write the remaining events."""
-        failures = FirstFailure(log)
+        failures = FirstFailureLogger(log)
         try:
             while True:
                 await self._has_unwritten.wait()
@@ -107,20 +114,20 @@ class Auditor(Writer):
                 except StoreError as error:
                     failures.failed("can't record acts in the store, trying again: %s", error)
                     self._has_unwritten.set()
-                await asyncio.sleep(PAUSE)
+                await asyncio.sleep(FLUSH_INTERVAL_SECONDS)
         finally:
             await self._flush_at_shutdown()
 
     async def _flush_at_shutdown(self) -> None:
         try:
-            async with asyncio.timeout(LAST):
+            async with asyncio.timeout(SHUTDOWN_FLUSH_TIMEOUT_SECONDS):
                 await self._flush()
         except (StoreError, TimeoutError) as error:
             log.warning("%d acts are not in the store: %s", len(self._unwritten), str(error) or "it does not answer")
 
     async def _flush(self) -> None:
         while part := dict(list(self._unwritten.items())[:_EVENTS_PER_COMMIT]):
-            puts = [Put(self._keys.audit_entry(id), encode(event)) for id, event in part.items()]
+            puts = [Put(self._keys.audit_event(id), encode(event)) for id, event in part.items()]
             await self._commit_unless_emptied([], puts)
             for id, event in part.items():
                 # If the event was counted again during the commit, it must be written again.
@@ -141,8 +148,8 @@ class ArchivedStore(Store):
 
     def __init__(self, store: Store, keys: Keys, archive: Archive) -> None:
         self._store = store
-        self._kind = keys.audit_entry
-        self._prefix = keys.audit_entry("")
+        self._kind = keys.audit_event
+        self._prefix = keys.audit_event("")
         self._archive = archive
 
     async def open(self) -> None:
@@ -151,19 +158,19 @@ class ArchivedStore(Store):
     async def close(self) -> None:
         await self._store.close()
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         return await self._store.get(key)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         return await self._store.list(prefix, after=after, limit=limit)
 
-    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         return self._store.watch(prefix, revision)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         try:
             revision = await self._store.commit(guards, operations)
-        except OutcomeUnknown:
+        except OutcomeUnknownError:
             self._archive_events(operations)  # an extra event in the archive is better than a missing event
             raise
         self._archive_events(operations)

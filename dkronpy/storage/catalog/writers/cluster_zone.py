@@ -3,16 +3,16 @@ a user has chosen a zone, changes on that host no longer affect it."""
 
 from __future__ import annotations
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
-from dkronpy.core.schedule.zone_names import rule_of
+from dkronpy.core.schedule.zone_names import posix_rule_of
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.storage.catalog.writing import Writer
 from dkronpy.storage.store.contract import Put
 
 
-class ClusterZones(Writer):
-    async def begin(self, name: str, *, server: str) -> None:
+class ClusterZoneWriter(Writer):
+    async def initialize(self, name: str, *, server: str) -> None:
         """Make `name`, the zone of a server's host, the cluster's zone, unless the cluster already has a zone."""
         await self._update(self._keys.zone, None, lambda old: old or _initial_zone(name, server))
 
@@ -27,7 +27,7 @@ class ClusterZones(Writer):
         def make(old: ClusterZone | None) -> ClusterZone | None:
             if old is None or old.follows != server or old.name == name:
                 return old
-            return old.changed(name, rule_of(name), self._now(), by=by)
+            return old.with_zone(name, posix_rule_of(name), self._now(), by=by)
 
         old, new = await self._update(self._keys.zone, None, make, lambda old, _: self._audit_change(old, name, by))
         return old != new
@@ -37,14 +37,16 @@ class ClusterZones(Writer):
 
         def make(old: ClusterZone | None) -> ClusterZone:
             current = (old or _initial_zone(default_zone().name, "")).pinned
-            return current if current.name == name else current.changed(name, rule_of(name), self._now(), by=by)
+            return current if current.name == name else current.with_zone(name, posix_rule_of(name), self._now(), by=by)
 
         await self._update(self._keys.zone, None, make, lambda old, _: self._audit_change(old, name, by))
 
     def _audit_change(self, old: ClusterZone | None, name: str, by: str) -> Put:
         before, after = {"timezone": None if old is None else old.name}, {"timezone": name}
-        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after)
+        return self._audit(
+            by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after
+        )
 
 
 def _initial_zone(name: str, server: str) -> ClusterZone:
-    return ClusterZone((ZonePeriod(name, rule_of(name)),), server)
+    return ClusterZone((ZonePeriod(name, posix_rule_of(name)),), server)

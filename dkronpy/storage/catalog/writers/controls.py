@@ -8,29 +8,35 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.core.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause
-from dkronpy.core.options.options import Description
-from dkronpy.core.values.differences import FieldValues, concealed
+from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.values.differences import FieldValues, conceal_values
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
-from dkronpy.storage.catalog.writing import HasDependents, NamedRecords, Owned, Writer, is_owned
+from dkronpy.storage.catalog.writing import (
+    HasDependentsError,
+    NamedRecords,
+    OwnedByDirectoryError,
+    Writer,
+    is_owned_by_directory,
+)
 from dkronpy.storage.store.contract import Put
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 # ---- The pause, the settings, and which nodes are drained.
 
 
-class Controls(Writer):
+class ControlWriter(Writer):
     async def pause(self, *, reason: str, by: str) -> Pause:
         """Stop all scheduling until `unpause`. If scheduling is paused already, keep that pause."""
         _, pause = await self._update(
             self._keys.pause,
             None,
             lambda old: old if old and old.holds else Pause(self._now(), 0, reason, by),
-            lambda _, __: self._audit(by, Action.PAUSED, ObjectKind.SCHEDULING, detail=reason),
+            lambda _, __: self._audit(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
 
@@ -40,7 +46,7 @@ class Controls(Writer):
             self._keys.pause,
             None,
             lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.holds else old,
-            lambda _, __: self._audit(by, Action.RESUMED, ObjectKind.SCHEDULING),
+            lambda _, __: self._audit(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
         )
         return pause or Pause(0, 0)
 
@@ -57,8 +63,8 @@ class Controls(Writer):
     def _audit_env_change(self, old: dict[str, str], new: dict[str, str], by: str) -> Put:
         """Return an audit event with the names of the changed variables. Their values may be secrets."""
         names = ", ".join(name for name in {**old, **new} if old.get(name) != new.get(name))
-        before, after = ({"env": concealed(env)} for env in (old, new))
-        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=names, old=before, new=after)
+        before, after = ({"env": conceal_values(env)} for env in (old, new))
+        return self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail=names, old=before, new=after)
 
     async def drain(self, node: str, *, by: str) -> Drain:
         """Take a node out of service, so that jobs no longer select it by its tags. Keep an existing drain record."""
@@ -66,7 +72,7 @@ class Controls(Writer):
             self._keys.drain,
             node,
             lambda old: old or Drain(self._now(), by),
-            lambda _, __: self._audit(by, Action.DRAINED, ObjectKind.NODE, node),
+            lambda _, __: self._audit(by, AuditAction.DRAINED, ObjectKind.NODE, node),
         )
         return drain
 
@@ -76,28 +82,28 @@ class Controls(Writer):
             self._keys.drain,
             node,
             lambda _: None,
-            lambda _, __: self._audit(by, Action.UNDRAINED, ObjectKind.NODE, node),
+            lambda _, __: self._audit(by, AuditAction.UNDRAINED, ObjectKind.NODE, node),
         )
         return drain is not None
 
 
 # ---- Calendars, each stored with its latest revisions.
 
-KEPT_REVISIONS: Final = 7 * DAY
+REVISION_RETENTION_NS: Final = 7 * DAY
 """A replaced revision is kept this long, because runs that are decided late follow the revision of their due time."""
-MAX_RECORD: Final = 200_000
+MAX_CALENDAR_BYTES: Final = 200_000
 """The size limit of a calendar together with its earlier revisions."""
 
 
-class Calendars(NamedRecords[CalendarRecord]):
+class CalendarWriter(NamedRecords[CalendarRecord]):
     _audited_as = ObjectKind.CALENDAR
 
     @property
     def _kind(self) -> RecordKind[str, CalendarRecord]:
         return self._keys.calendar
 
-    def _values(self, name: str, record: CalendarRecord) -> FieldValues:
-        return (self._content(record) or Calendar()).document()
+    def _audit_values(self, name: str, record: CalendarRecord) -> FieldValues:
+        return (self._content(record) or Calendar()).to_document()
 
     def _content(self, record: CalendarRecord) -> Calendar | None:
         return record.revisions[-1].calendar if record.revisions else None
@@ -109,7 +115,9 @@ class Calendars(NamedRecords[CalendarRecord]):
         def make(old: CalendarRecord | None) -> CalendarRecord | None:
             users = sorted(user for user, job in self._mirror.jobs.items() if name in job.value.calendars)
             if calendar is None and users:
-                raise HasDependents("calendars", f"calendar {name!r} is used by {', '.join(users[:MAX_LISTED_NAMES])}")
+                raise HasDependentsError(
+                    "calendars", f"calendar {name!r} is used by {', '.join(users[:MAX_LISTED_NAMES])}"
+                )
             if (None if old is None else self._content(old)) == calendar:
                 return old
             return _add_revision(() if old is None else old.revisions, calendar, self._now(), by)
@@ -121,9 +129,9 @@ def _add_revision(old: tuple[CalendarRevision, ...], calendar: Calendar | None, 
     """Return a record with one more revision."""
     since = max(now, old[-1].since + 1) if old else now
     # A revision applies until the next one begins. Revisions that ended long ago no longer matter to any run.
-    kept = [revision for revision, following in pairwise(old) if following.since > now - KEPT_REVISIONS]
+    kept = [revision for revision, following in pairwise(old) if following.since > now - REVISION_RETENTION_NS]
     record = CalendarRecord((*kept, *old[-1:], CalendarRevision(since, by, calendar)))
-    while len(record.revisions) > 1 and len(encode(record)) > MAX_RECORD:
+    while len(record.revisions) > 1 and len(encode(record)) > MAX_CALENDAR_BYTES:
         record = CalendarRecord(record.revisions[1:])
     return record
 
@@ -131,7 +139,7 @@ def _add_revision(old: tuple[CalendarRevision, ...], calendar: Calendar | None, 
 # ---- Limits on how many runs of several jobs are in flight at once.
 
 
-class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
+class ConcurrencyGroupWriter(NamedRecords[ConcurrencyGroup]):
     """Writes concurrency groups. A group that was loaded from a directory can only be changed with that directory as
     `source`, or with `take`, which detaches it from the directory. Other changes raise OwnedByDirectoryError."""
 
@@ -141,7 +149,7 @@ class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
     def _kind(self) -> RecordKind[str, ConcurrencyGroup]:
         return self._keys.concurrency_group
 
-    def _values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
+    def _audit_values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
         return {"max": record.max, "description": record.description, "source": record.source}
 
     async def define(
@@ -170,14 +178,14 @@ class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
 
 
 def _check_owner(name: str, old: ConcurrencyGroup | None, source: str, take: bool) -> None:
-    if old is not None and is_owned(old, source, take):
-        raise Owned.group(name, old)
+    if old is not None and is_owned_by_directory(old, source, take):
+        raise OwnedByDirectoryError.group(name, old)
 
 
 # ---- Descriptions of the executors that plug-ins provide on some nodes, for the servers that lack these plug-ins.
 
 
-class ExecutorDescriptions(Writer):
-    async def put(self, name: str, description: Description | None) -> None:
+class ExecutorDescriptionWriter(Writer):
+    async def put(self, name: str, description: PluginDescription | None) -> None:
         """Replace the description of an executor; None deletes it."""
         await self._update(self._keys.executor, name, lambda _: description)

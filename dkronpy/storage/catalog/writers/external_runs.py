@@ -13,41 +13,41 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.requests import RunSpec
-from dkronpy.core.model.runs.common_cause import EXAMINED, common_cause
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.requests import ExternalRunSpec
+from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_common_cause
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, Reason, State, Trigger
-from dkronpy.core.model.runs.external_runs import HostReport, Ping, PingKey
-from dkronpy.core.planner.board import KEPT
-from dkronpy.core.planner.external_runs import ended, most_early
-from dkronpy.core.planner.results import MAX_ERROR, finished
-from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.model.runs.external_runs import HostReport, PingKey, RunPing
+from dkronpy.core.planner.external_runs import early_start_allowance, result_from_report
+from dkronpy.core.planner.results import MAX_ERROR_CHARS, with_result
+from dkronpy.core.planner.scheduler_state import EXTERNAL_RUN_RETENTION_NS
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.values.fields import MAX_TEXT
+from dkronpy.core.values.fields import MAX_TEXT_CHARS
 from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.catalog.writing import JobError, JobNotFound, RunsHere, Writer, guard
-from dkronpy.storage.history.contract import History, HistoryError, Query
+from dkronpy.storage.catalog.writing import JobError, JobNotFoundError, NotExternalError, Writer, guard_unchanged
+from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import Operation, Put, Store
 
 log = logging.getLogger(__name__)
 
 # ---- Reports and output. Any server can store them, also while nobody leads.
 
-GROUP_OFFSET: Final = SECOND // 20
+MAX_GROUP_OFFSET_NS: Final = SECOND // 20
 """A run's group is up to this much later than its start, to keep it apart from a fire and from runs on other hosts."""
-AROUND: Final = HOUR
+START_TOLERANCE_NS: Final = HOUR
 """A run in the history matches a report if their start times are this close. The host's clock may have been set."""
 _FIRE_SEARCH_EXECUTIONS: Final = 20
 """The newest fire is looked for among this many executions, because unscheduled runs may have followed it."""
 _COPY_CHUNK_BYTES: Final = 1 << 20
 
 
-class ExternalRuns(Writer):
+class ExternalRunWriter(Writer):
     def __init__(
         self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, feed: OutputFeed
     ) -> None:
@@ -55,7 +55,7 @@ class ExternalRuns(Writer):
         self._history = history
         self._feed = feed
 
-    async def put(self, name: str, id: str, spec: RunSpec, *, by: str) -> Key:
+    async def put(self, name: str, id: str, spec: ExternalRunSpec, *, by: str) -> ExecutionKey:
         """Store what a host reports about its run `id`, and return the key of the run's execution. Reports may come
         late, repeatedly and in any order.
 
@@ -65,17 +65,23 @@ class ExternalRuns(Writer):
             existing = self._get_report(name, id)
             new = _build_report(spec, now, by)
             if existing is None:
-                job = self.external(name)
+                job = self.require_external_job(name)
                 started = new.started or now
                 # A run stays in the store for some time after its end, so only old runs must be sought in the history.
-                stored = await self._find_in_history(name, id, started) if started < now - KEPT // 2 else None
+                stored = (
+                    await self._find_in_history(name, id, started)
+                    if started < now - EXTERNAL_RUN_RETENTION_NS // 2
+                    else None
+                )
                 if stored is not None:
                     return await self._replace_lost(stored, new)
-                new = await self.placed(job, id, new)
+                new = await self.complete_first_report(job, id, new)
             else:
-                new = existing.value.joined(new)
+                new = existing.value.merge(new)
                 if not existing.value.host:
-                    missed = await self._find_missed_fire(self.external(name), new.local or new.started or now)
+                    missed = await self._find_missed_fire(
+                        self.require_external_job(name), new.local or new.started or now
+                    )
                     new = msgspec.structs.replace(new, missed=missed)
             key, report_key = (name, new.group, 1, new.host), self._keys.host_report(name, id)
             # Output that arrived before the first report was stored under a preliminary key without a host name.
@@ -83,12 +89,14 @@ class ExternalRuns(Writer):
             if preliminary_key is not None:
                 await self._copy_output(preliminary_key, key)
             if new.failed and (existing is None or existing.value.finished is None):
-                error_text = spec.error.encode(errors="replace") or await self.end_of_output(name, new)
-                new = msgspec.structs.replace(new, cause=common_cause(error_text, new.host))
+                error_text = spec.error.encode(errors="replace") or await self.read_output_tail(name, new)
+                new = msgspec.structs.replace(new, cause=find_common_cause(error_text, new.host))
             if existing is not None and new == existing.value:
-                if await self._confirm(report_key, existing):
+                if await self._confirm_unchanged(report_key, existing):
                     return key
-            elif await self._commit([guard(report_key, existing)], [Put(report_key, encode(new))]) is not None:
+            elif (
+                await self._commit([guard_unchanged(report_key, existing)], [Put(report_key, encode(new))]) is not None
+            ):
                 if preliminary_key is not None:  # more may have arrived before the commit
                     await self._copy_output(preliminary_key, key)
                     await self._history.write(
@@ -97,36 +105,36 @@ class ExternalRuns(Writer):
                     await self._history.rewrite(name, {preliminary_key: None})
                 return key
 
-    async def put_output(self, name: str, id: str, offset: int, data: bytes) -> Key:
+    async def put_output(self, name: str, id: str, offset: int, data: bytes) -> ExecutionKey:
         """Store part of a run's output, and return the key of the run's execution. The output may arrive before the
         first report of the run. Then the key is preliminary. Raises what `put` raises."""
         while True:
             existing = self._get_report(name, id)
             if existing is None:
-                job = self.external(name)
+                job = self.require_external_job(name)
                 stored = await self._find_in_history(name, id)
                 if stored is None:
                     now, report_key = self._now(), self._keys.host_report(name, id)
                     report = HostReport(self._allocate_group(job, id, now), max(now, job.created))
-                    await self._commit([guard(report_key, None)], [Put(report_key, encode(report))])
+                    await self._commit([guard_unchanged(report_key, None)], [Put(report_key, encode(report))])
                     continue
                 key = stored.key
             else:
                 key = (name, existing.value.group, 1, existing.value.host)
             await self._history.write_output(OutputChunk(*key, offset, data))
-            self._feed.grew(key)
+            self._feed.notify(key)
             # If the host is known by now, the output has to be stored under its name.
-            if key[3] or await self._confirm(self._keys.host_report(name, id), existing):
+            if key[3] or await self._confirm_unchanged(self._keys.host_report(name, id), existing):
                 return key
 
-    async def end_of_output(self, name: str, report: HostReport) -> bytes:
+    async def read_output_tail(self, name: str, report: HostReport) -> bytes:
         """Return the end of a run's output, where the cause of a failure may be. Return nothing if it has not
         arrived."""
         if not report.output_size:
             return b""
         key = (name, report.group, 1, report.host)
         try:
-            output = (await self._history.outputs([key], tail=EXAMINED)).get(key)
+            output = (await self._history.read_tails([key], tail=EXAMINED_TAIL_BYTES)).get(key)
         except HistoryError as error:
             log.warning("can't look for the cause of a failure: %s", error, extra={"job": name})
             return b""
@@ -137,14 +145,14 @@ class ExternalRuns(Writer):
         self._require_job(name)
         return self._mirror.host_reports.get((name, id))
 
-    def external(self, name: str) -> Job:
+    def require_external_job(self, name: str) -> Job:
         """Return an external job. Raises JobNotFoundError or NotExternalError."""
         job = self._require_job(name)
-        if not job.value.external:
-            raise RunsHere(name, job.value.executor)
+        if not job.value.is_external:
+            raise NotExternalError(name, job.value.executor)
         return job.value
 
-    async def placed(self, job: Job, id: str, report: HostReport) -> HostReport:
+    async def complete_first_report(self, job: Job, id: str, report: HostReport) -> HostReport:
         """Complete a run's first report: assign its group, and link the missed fire that the run makes up for."""
         started = report.started or report.finished or report.at
         missed = await self._find_missed_fire(job, report.local or started)
@@ -152,21 +160,21 @@ class ExternalRuns(Writer):
         return msgspec.structs.replace(report, group=self._allocate_group(job, id, started), at=at, missed=missed)
 
     def _allocate_group(self, job: Job, id: str, started: TimeNs) -> int:
-        return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % GROUP_OFFSET)
+        return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % MAX_GROUP_OFFSET_NS)
 
     async def _find_in_history(self, name: str, id: str, started: TimeNs | None = None) -> Execution | None:
         """Return the execution of the run `id` from the history. With `started`, it must have started near that
         time."""
-        for execution in await self._history.find(id):
-            if execution.job == name and (started is None or abs(execution.group - started) <= AROUND):
+        for execution in await self._history.find_by_external_id(id):
+            if execution.job == name and (started is None or abs(execution.group - started) <= START_TOLERANCE_NS):
                 return execution
         return None
 
-    async def _replace_lost(self, execution: Execution, report: HostReport) -> Key:
+    async def _replace_lost(self, execution: Execution, report: HostReport) -> ExecutionKey:
         """Let a late result replace the state `lost`."""
         if execution.state is State.LOST and report.finished is not None:
-            await self._history.write([finished(execution, ended(execution.key, report))], [])
-            self._feed.grew(execution.key)
+            await self._history.write([with_result(execution, result_from_report(execution.key, report))], [])
+            self._feed.notify(execution.key)
         return execution.key
 
     async def _find_missed_fire(self, job: Job, started: TimeNs) -> int:
@@ -176,11 +184,11 @@ class ExternalRuns(Writer):
             return 0
         if missed < max(state.value.last_success or 0, state.value.last_error or 0) <= started:
             return 0  # the job has run since
-        latest = started + min(TOLERANCE, most_early(readable_schedule(job), job, started))
+        latest = started + min(MAX_CLOCK_SKEW_NS, early_start_allowance(readable_schedule(job), job, started))
         runs = self._mirror.executions.get(job.name, {}).values()
-        if any(run.value.waits and run.value.fire <= latest for run in runs):
+        if any(run.value.is_waiting and run.value.fire <= latest for run in runs):
             return 0  # the run belongs to a fire that waits for it
-        query = Query(job=job.name, until=latest)
+        query = ExecutionQuery(job=job.name, until=latest)
         try:
             page = await self._history.query(query, limit=_FIRE_SEARCH_EXECUTIONS)
         except HistoryError:
@@ -190,19 +198,19 @@ class ExternalRuns(Writer):
             return 0
         return newest.group if newest.count == 1 else 0  # a merged record stands for several fires
 
-    async def _copy_output(self, old: Key, new: Key) -> None:
+    async def _copy_output(self, old: ExecutionKey, new: ExecutionKey) -> None:
         """Copy output that arrived before the name of the host."""
         await self._history.catch_up()
         offset = 0
-        while (piece := await self._history.output(*old, offset=offset, limit=_COPY_CHUNK_BYTES)).data:
+        while (piece := await self._history.read_output(*old, offset=offset, limit=_COPY_CHUNK_BYTES)).data:
             await self._history.write_output(OutputChunk(*new, piece.start, piece.data))
             offset = piece.start + len(piece.data)
 
 
-def _build_report(spec: RunSpec, now: TimeNs, by: str) -> HostReport:
+def _build_report(spec: ExternalRunSpec, now: TimeNs, by: str) -> HostReport:
     """Convert a host's report, which arrived at `now`, into a record with times by the servers' clock."""
     clock_skew = 0 if spec.now is None else spec.now - now
-    if abs(clock_skew) <= TOLERANCE:  # a small difference may just be the request's travel time
+    if abs(clock_skew) <= MAX_CLOCK_SKEW_NS:  # a small difference may just be the request's travel time
         clock_skew = 0
     clock_skew = max(
         clock_skew, (spec.started_at or 0) - now, (spec.finished_at or 0) - now
@@ -220,46 +228,46 @@ def _build_report(spec: RunSpec, now: TimeNs, by: str) -> HostReport:
         error=_shorten_error(spec.error),
         output_size=spec.output_size,
         usage=spec.usage,
-        command=spec.command[:MAX_TEXT],
+        command=spec.command[:MAX_TEXT_CHARS],
         by=by,
     )
 
 
 def _shorten_error(error: str) -> str:
     """Leave out the middle of a long error. The end is kept, because a program's last output says the most."""
-    half = MAX_ERROR // 2
-    return error if len(error) <= MAX_ERROR else f"{error[: half - 1]}…{error[-half:]}"
+    half = MAX_ERROR_CHARS // 2
+    return error if len(error) <= MAX_ERROR_CHARS else f"{error[: half - 1]}…{error[-half:]}"
 
 
 # ---- Ping URLs: secret URLs that an external job calls to report its start or end.
 
 
-class PingNotFound(JobError):
+class PingNotFoundError(JobError):
     """No job has this key."""
 
     def __init__(self) -> None:
         super().__init__("", "there is no such ping URL: it is mistyped, or was renewed")
 
 
-class Pings(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], runs: ExternalRuns) -> None:
+class PingWriter(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], runs: ExternalRunWriter) -> None:
         super().__init__(store, mirror, now)
         self._runs = runs
         self._jobs: dict[str, str] = {}
         """The job name for each ping key."""
         mirror.subscribe(self._on_changes, mirror.keys.ping)
 
-    def _on_changes(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             if change.old is not None:
                 self._jobs.pop(change.old.key, None)
             if change.new is not None:
                 self._jobs[change.new.key] = change.name
 
-    async def key(self, name: str, *, by: str, renew: bool = False) -> str:
+    async def ensure_key(self, name: str, *, by: str, renew: bool = False) -> str:
         """Return the key in a job's ping URL. With `renew`, replace the key. Raises JobNotFoundError or
         NotExternalError."""
-        job = self._runs.external(name)
+        job = self._runs.require_external_job(name)
 
         def make(old: PingKey | None) -> PingKey:
             if old is not None and old.since >= job.created and not renew:
@@ -270,11 +278,13 @@ class Pings(Writer):
             self._keys.ping,
             name,
             make,
-            lambda old, _: self._audit(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
+            lambda old, _: self._audit(
+                by, AuditAction.CREATED if old is None else AuditAction.CHANGED, ObjectKind.PING, name
+            ),
         )
         return record.key
 
-    async def ping(self, key: str, run: str, make: Callable[[TimeNs], Ping], output: bytes) -> None:
+    async def ping(self, key: str, run: str, make: Callable[[TimeNs], RunPing], output: bytes) -> None:
         """Store the ping that `make(now)` returns. `run` distinguishes overlapping runs. If it is empty, the ping
         belongs to the job's newest run or begins a new run. `output` is the end of the request's body. Raises
         PingNotFoundError or NotExternalError."""
@@ -282,38 +292,38 @@ class Pings(Writer):
             name = self._jobs.get(key, "")
             ping_key = self._mirror.pings.get(name)
             if ping_key is None or ping_key.value.key != key:
-                raise PingNotFound
+                raise PingNotFoundError
             try:
-                job = self._runs.external(name)
-            except JobNotFound:
-                raise PingNotFound from None
+                job = self._runs.require_external_job(name)
+            except JobNotFoundError:
+                raise PingNotFoundError from None
             if ping_key.value.since < job.created:
                 # The key belongs to a deleted job with the same name.
-                raise PingNotFound
+                raise PingNotFoundError
             ping = make(self._now())
             id = f"ping-{run}" if run else ping_key.value.last
             last = self._mirror.host_reports.get((name, id))
-            guards, operations = [guard(self._keys.ping(name), ping_key)], list[Operation]()
-            if not run and (ping.start or ping.end) and ping.begins(None if last is None else last.value):
+            guards, operations = [guard_unchanged(self._keys.ping(name), ping_key)], list[Operation]()
+            if not run and (ping.start or ping.end) and ping.begins_new_run(None if last is None else last.value):
                 if last is not None and last.value.finished is None:
                     error = "the next run started before this one had reported its end"
-                    guards.append(guard(self._keys.host_report(name, id), last))
+                    guards.append(guard_unchanged(self._keys.host_report(name, id), last))
                     lost = msgspec.structs.replace(last.value, lost=error)
                     operations.append(Put(self._keys.host_report(name, id), encode(lost)))
                 id, last = f"ping-{secrets.token_hex(8)}", None
                 operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(ping_key.value, last=id))))
-            report = ping.added_to(None if last is None else last.value)
+            report = ping.apply_to(None if last is None else last.value)
             if report is None:
-                if await self._confirm(self._keys.ping(name), ping_key):
+                if await self._confirm_unchanged(self._keys.ping(name), ping_key):
                     return
                 continue
             if last is None:
-                report = await self._runs.placed(job, id, report)
+                report = await self._runs.complete_first_report(job, id, report)
             if report.failed:  # a ping's host is only an address, which several machines may share
-                cause = common_cause(output or await self._runs.end_of_output(name, report), node="")
+                cause = find_common_cause(output or await self._runs.read_output_tail(name, report), node="")
                 report = msgspec.structs.replace(report, cause=cause)
             report_key = self._keys.host_report(name, id)
-            guards.append(guard(report_key, last))
+            guards.append(guard_unchanged(report_key, last))
             if await self._commit(guards, [*operations, Put(report_key, encode(report))]) is not None:
                 break
         if output:

@@ -9,29 +9,30 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind, changed_fields
-from dkronpy.core.model.dependency import LoopError
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.records import Deed, TriggerRecord
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind, changed_fields
+from dkronpy.core.model.dependency import DependencyLoopError
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
-from dkronpy.core.model.runs.figures import Figures
-from dkronpy.core.planner.counters import restored
+from dkronpy.core.model.runs.statistics import RunStatistics
+from dkronpy.core.planner.counters import restore_counters
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.cascade import cascade
-from dkronpy.storage.catalog.job_names import ancestors_of, other_name, state_of
+from dkronpy.storage.catalog.cascade import plan_cascade
+from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import (
-    EditConflict,
-    HasDependents,
+    EditConflictError,
+    HasDependentsError,
     JobError,
-    JobNotFound,
-    Owned,
-    ParentNotFound,
+    JobNotFoundError,
+    OwnedByDirectoryError,
+    ParentNotFoundError,
     Writer,
     check_startable,
-    guard,
-    is_owned,
+    guard_unchanged,
+    is_owned_by_directory,
 )
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all
 
@@ -42,7 +43,7 @@ MAX_DEPENDENTS = 500
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class JobWriteResult:
     """The outcome of a write: the job as it is now, whether it is new, and in `group` the id of the requested run."""
 
     job: Versioned[Job]
@@ -50,7 +51,7 @@ class Written:
     group: int | None = None
 
 
-class Jobs(Writer):
+class JobRecordWriter(Writer):
     """Writes jobs. If the caller passes the revision that it has seen as `expect`, a write raises EditConflictError if
     the job has changed since. Otherwise a conflicting write is repeated on the new state."""
 
@@ -66,7 +67,7 @@ class Jobs(Writer):
         since: TimeNs | None = None,
         keep_shadow: bool = False,
         check: Callable[[Job | None], object] = lambda _: None,
-    ) -> Written:
+    ) -> JobWriteResult:
         """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `since`
         backdates a new job, so that it is due from that time on. `check` gets the replaced job and may raise an error.
         With `keep_shadow`, the job inherits `shadow` from the replaced job.
@@ -76,19 +77,19 @@ class Jobs(Writer):
 
         def make(old: Job | None) -> Job:
             check(old)
-            return kept_shadow(job, old) if keep_shadow else job
+            return inherit_shadow(job, old) if keep_shadow else job
 
         return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, backdate=since)
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
-    ) -> Written:
+    ) -> JobWriteResult:
         """Replace an existing job by `edit(job)`, and detach it from the directory that it was loaded from, if any.
         Raises JobNotFoundError and what `put` raises."""
 
         def make(old: Job | None) -> Job:
             if old is None:
-                raise JobNotFound(name)
+                raise JobNotFoundError(name)
             return msgspec.structs.replace(edit(old), source="", removed_from="")
 
         return await self._write(name, make, by=by, expect=expect, take=take)
@@ -104,7 +105,7 @@ class Jobs(Writer):
         state: JobState | None = None,
         take: bool = False,
         backdate: TimeNs | None = None,
-    ) -> Written:
+    ) -> JobWriteResult:
         keys = self._keys
         while True:
             current = self._mirror.jobs.get(name)
@@ -112,13 +113,13 @@ class Jobs(Writer):
             old = None if current is None else current.value
             now = self._now()
             job = make(old)
-            guards = [guard(keys.job(name), current)]
+            guards = [guard_unchanged(keys.job(name), current)]
             if old is not None:
-                if is_owned(old, job.source, take):
-                    raise Owned.job(old)
+                if is_owned_by_directory(old, job.source, take):
+                    raise OwnedByDirectoryError.job(old)
                 self._check_edit(old, job)
                 previous_edit = old.since
-            elif name in self._mirror.states or self._mirror.deleted >= now:
+            elif name in self._mirror.states or self._mirror.last_job_deletion >= now:
                 previous_edit = await self._deleted_at(name)
             else:  # A deleted job has a state as long as it has edits, so this name has no edits.
                 guards.append(Guard(keys.state(name), 0))
@@ -138,10 +139,10 @@ class Jobs(Writer):
                 ]
                 if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
                     # This makes a concurrent deletion of a new parent conflict.
-                    operations.append(Put(keys.lineage, f"{since} {name}".encode()))
+                    operations.append(Put(keys.dependency_marker, f"{since} {name}".encode()))
                 if state is not None and has_no_state:
                     # Restart the statistics, because any statistics in the history belong to an earlier job.
-                    state = msgspec.structs.replace(state, figures=Figures(origin=since))
+                    state = msgspec.structs.replace(state, figures=RunStatistics(origin=since))
                     operations.append(Put(keys.state(name), encode(state)))
             group = None
             if run:
@@ -151,20 +152,22 @@ class Jobs(Writer):
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
                 operations += [
                     Put(keys.trigger(name, group), encode(trigger)),
-                    self._audit(by, Action.RAN, ObjectKind.RUN, name, run=str(group)),
+                    self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group)),
                 ]
             if not operations:
                 assert current is not None, "a new job always has operations"
-                if await self._confirm(keys.job(name), current):
-                    return Written(current, created=False)
+                if await self._confirm_unchanged(keys.job(name), current):
+                    return JobWriteResult(current, created=False)
                 continue
-            revision = await self._commit(guards, operations, Deed(name, str(group or ""), created=old is None))
+            revision = await self._commit(
+                guards, operations, IdempotentRequest(name, str(group or ""), created=old is None)
+            )
             if revision is None:
                 continue
             if changed:
                 current = Versioned(job, revision)
             assert current is not None, "an unchanged job was stored before"
-            return Written(current, old is None, group)
+            return JobWriteResult(current, old is None, group)
 
     def _check_edit(self, old: Job, new: Job | None) -> None:
         for hooks in self._hooks:
@@ -172,17 +175,17 @@ class Jobs(Writer):
 
     def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         if restored or old is None:
-            action, detail = Action.RESTORED if restored else Action.CREATED, ""
+            action, detail = AuditAction.RESTORED if restored else AuditAction.CREATED, ""
         elif (fields := changed_fields(old, new)) == ("disabled",):
-            action, detail = Action.DISABLED if new.disabled else Action.ENABLED, ""
+            action, detail = AuditAction.DISABLED if new.disabled else AuditAction.ENABLED, ""
         else:
-            action, detail = Action.CHANGED, ", ".join(fields)
+            action, detail = AuditAction.CHANGED, ", ".join(fields)
         return self._audit(by, action, ObjectKind.JOB, new.name, detail=detail, version=new.since)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
         """Return a backup's counters if the leader must add them to the job's state, or None if the state has them."""
         state = JobState() if old is None else state_of(self._mirror, name)
-        return None if restored(state, backup) == state else backup
+        return None if restore_counters(state, backup) == state else backup
 
     async def delete(
         self,
@@ -192,7 +195,7 @@ class Jobs(Writer):
         expect: int | None = None,
         source: str = "",
         take: bool = False,
-        sees: Callable[[str], bool] = lambda _: True,
+        can_see: Callable[[str], bool] = lambda _: True,
     ) -> Versioned[Job]:
         """Delete a job with the records that depend on it. Its runs in flight continue, and its history is deleted once
         they have ended.
@@ -202,40 +205,40 @@ class Jobs(Writer):
         jobs that `can_see` accepts."""
         keys = self._keys
         while True:
-            dependency_guard = await self._lineage()
+            dependency_guard = await self._guard_dependencies()
             current = self._require_job(name)
             _check_expected(current, expect)
-            if is_owned(current.value, source, take):
-                raise Owned.job(current.value)
+            if is_owned_by_directory(current.value, source, take):
+                raise OwnedByDirectoryError.job(current.value)
             self._check_edit(current.value, None)
             if dependents := self._mirror.dependents.get(name):
-                visible = ", ".join(sorted(filter(sees, dependents)))
-                hidden = "" if all(map(sees, dependents)) else "jobs that your roles don't show"
+                visible = ", ".join(sorted(filter(can_see, dependents)))
+                hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
                 others = " and ".join(filter(None, (visible, hidden)))
-                raise HasDependents(
+                raise HasDependentsError(
                     "dependent_jobs",
                     f"job {name!r} is the parent of {others}: delete those first, or remove it from their parents",
                 )
             since = max(self._now(), current.value.since + 1)
-            guards = [guard(keys.job(name), current), dependency_guard]
+            guards = [guard_unchanged(keys.job(name), current), dependency_guard]
             operations = [
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
-                self._audit(by, Action.DELETED, ObjectKind.JOB, name, version=since),
+                self._audit(by, AuditAction.DELETED, ObjectKind.JOB, name, version=since),
             ]
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
-            consequences = cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
+            consequences = plan_cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
             if await self._commit_deletion(guards, operations, consequences, by) is not None:
                 return current
 
-    async def edits(self, name: str) -> list[Edit]:
+    async def list_edits(self, name: str) -> list[Edit]:
         """Return every change of a job's definition, oldest first."""
         entries = await list_all(self._store, self._keys.edit.prefix(name))
         return [self._keys.edit.decode(entry.value) for entry in entries]
 
-    async def author(self, job: Job) -> str:
+    async def find_author(self, job: Job) -> str:
         """Return who wrote this definition of a job, or "" if that is no longer known."""
         entry = await self._store.get(self._keys.edit(job.name, job.since))
         return "" if entry is None else self._keys.edit.decode(entry.value).by
@@ -243,7 +246,7 @@ class Jobs(Writer):
     async def _deleted_at(self, name: str) -> TimeNs:
         """Return the time of a deleted job's newest edit, its deletion. If a clock was ahead, that may lie in the
         future."""
-        edits = await self.edits(name)
+        edits = await self.list_edits(name)
         return edits[-1].since if edits else 0
 
     def _check_parents(self, job: Job) -> list[Guard]:
@@ -253,10 +256,12 @@ class Jobs(Writer):
         for error in parent_errors(self._mirror, job):
             raise error
         jobs = self._mirror.jobs
-        return [guard(self._keys.job(other.name), jobs[other.name]) for other in ancestors_of(self._mirror, job)]
+        return [
+            guard_unchanged(self._keys.job(other.name), jobs[other.name]) for other in ancestors_of(self._mirror, job)
+        ]
 
 
-def kept_shadow(job: Job, old: Job | None) -> Job:
+def inherit_shadow(job: Job, old: Job | None) -> Job:
     """Return `job` with the `shadow` flag of the job that it replaces. This is for requests that don't mention the
     flag, so that a shadow job doesn't start running by accident."""
     shadow = old is not None and old.shadow
@@ -264,16 +269,16 @@ def kept_shadow(job: Job, old: Job | None) -> Job:
 
 
 def parent_errors(
-    mirror: Mirror, job: Job, sees: Callable[[str, str], bool] = lambda _job, _parent: True
+    mirror: Mirror, job: Job, can_see: Callable[[str, str], bool] = lambda _job, _parent: True
 ) -> Iterator[JobError]:
     """Yield what is wrong with the job's parents: they don't exist, form a loop, or are too many. A parent for which
     `can_see(job, parent)` is false is hidden from the user, and is reported as missing."""
     field = "parent_job" if job.parent_job else "depends_on"
     for index, parent in enumerate(job.parents):
         field_path = field if job.parent_job else f"{field}.parents.{index}.job"
-        if parent != job.name and not (parent in mirror.jobs and sees(job.name, parent)):
-            renamed = other_name(mirror, parent, functools.partial(sees, job.name))
-            yield ParentNotFound(field_path, renamed or f"the parent {parent!r} does not exist: create it first")
+        if parent != job.name and not (parent in mirror.jobs and can_see(job.name, parent)):
+            renamed = renamed_job_hint(mirror, parent, functools.partial(can_see, job.name))
+            yield ParentNotFoundError(field_path, renamed or f"the parent {parent!r} does not exist: create it first")
             continue
         siblings = mirror.dependents.get(parent, ())
         if len(siblings) >= MAX_DEPENDENTS and job.name not in siblings:
@@ -283,10 +288,12 @@ def parent_errors(
             yield JobError(
                 field, f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
             )
-    except LoopError as error:
+    except DependencyLoopError as error:
         yield JobError(field, f"{error}: a job can't be its own parent, directly or through others")
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:
     if expect is not None and expect != (0 if job is None else job.revision):
-        raise EditConflict("", "the job has changed since it was read: read it again (the ETag names its revision)")
+        raise EditConflictError(
+            "", "the job has changed since it was read: read it again (the ETag names its revision)"
+        )

@@ -12,38 +12,38 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.credentials import Link, LinkOwner, LinkSecret, is_signed, signature
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.credentials import Link, LinkOwner, LinkSecret, has_valid_signature, sign_link
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.parameter import given
-from dkronpy.core.model.records import Backfill, Clear, Deed, KillRecord, TriggerRecord
-from dkronpy.core.model.requests import LinkSpec, given_with
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.parameter import build_trigger_env
+from dkronpy.core.model.records import Backfill, ClearHistoryRecord, IdempotentRequest, KillRecord, TriggerRecord
+from dkronpy.core.model.requests import LinkSpec, validate_trigger_env
 from dkronpy.core.model.runs.execution import Execution, Trigger, execution_id
-from dkronpy.core.planner.triggers import requests
-from dkronpy.core.values.differences import FieldValues, concealed
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.planner.triggers import split_import_requests
+from dkronpy.core.values.differences import FieldValues, conceal_values
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import JobError, Writer, check_startable, guard
+from dkronpy.storage.catalog.writing import JobError, Writer, check_startable, guard_unchanged
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Running a job, ending an execution, deleting a job's history.
 
-GROUP_OFFSET = MILLISECOND
+MAX_GROUP_OFFSET_NS = MILLISECOND
 """A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
 the same time and from cancelled triggers."""
 
 
-class Requests(Writer):
+class LeaderRequestWriter(Writer):
     async def trigger(
         self,
         name: str,
         make: Callable[[Job, TimeNs], TriggerRecord],
         *,
         guards: Sequence[Guard] = (),
-        beside: Sequence[Operation] = (),
+        extra_operations: Sequence[Operation] = (),
         source: str = "",
     ) -> int | None:
         """Request a run, and return its group. `make(job, now)` returns the trigger.
@@ -56,47 +56,49 @@ class Requests(Writer):
             check_startable(job.value)
             now = self._now()
             record = _date_after_job(make(job.value, now), job.value)
-            group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
+            group = self._free_group(name, record.at + 1 + now % MAX_GROUP_OFFSET_NS if record.is_planned else now)
             key = self._keys.trigger(name, group)
-            all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
-            operations = [Put(key, encode(record)), *beside, self._audit_trigger(name, group, record, source)]
-            if await self._commit(all_guards, operations, Deed(name, str(group))) is not None:
+            all_guards = [guard_unchanged(self._keys.job(name), job), Guard(key, 0), *guards]
+            operations = [Put(key, encode(record)), *extra_operations, self._audit_trigger(name, group, record, source)]
+            if await self._commit(all_guards, operations, IdempotentRequest(name, str(group))) is not None:
                 return group
             if guards:
                 return None
 
     def _audit_trigger(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
-        planned = f"for {rfc3339(record.at)}" if record.planned else ""
+        planned = f"for {format_rfc3339(record.at)}" if record.is_planned else ""
         detail = ": ".join(filter(None, (source, planned, record.description)))
-        action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
+        action, kind = (
+            (AuditAction.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (AuditAction.RAN, ObjectKind.RUN)
+        )
         return self._audit(record.by, action, kind, name, run=str(group), detail=detail)
 
-    async def reached(self, name: str, group: int) -> None:
+    async def wait_for_run(self, name: str, group: int) -> None:
         """Return once the mirror shows this run, if the store has it: as a trigger or in flight."""
         for key in (self._keys.trigger(name, group), self._keys.run(name, group)):
             if (entry := await self._store.get(key)) is not None:
-                return await self._mirror.reached(entry.revision)
+                return await self._mirror.wait_for_revision(entry.revision)
 
     async def cancel(self, name: str, group: int, *, by: str) -> None:
         """Request the cancellation of a trigger whose run has not started yet."""
         # Attempt 0 without a node stands for the trigger, which has no execution yet.
         await self.kill((name, group, 0, ""), by=by)
 
-    async def count(self, name: str, executions: Iterable[Execution]) -> None:
+    async def count_imported(self, name: str, executions: Iterable[Execution]) -> None:
         """Have the leader count imported runs in the job's statistics, and wait until it has. Raises
         JobNotFoundError."""
         kind = self._keys.imported
-        for request in requests(executions):
+        for request in split_import_requests(executions):
             while True:
                 # A job has only one key for such requests, so the previous request must be finished first.
-                await self._mirror.without(kind, name)
+                await self._mirror.wait_until_absent(kind, name)
                 job = self._require_job(name)
-                guards = [guard(self._keys.job(name), job), Guard(kind(name), 0)]
+                guards = [guard_unchanged(self._keys.job(name), job), Guard(kind(name), 0)]
                 if await self._commit(guards, [Put(kind(name), encode(request))]) is not None:
                     break
-        await self._mirror.without(kind, name)
+        await self._mirror.wait_until_absent(kind, name)
 
-    async def kill(self, execution: Key, *, by: str) -> None:
+    async def kill(self, execution: ExecutionKey, *, by: str) -> None:
         """Request the end of an execution in flight. If that is requested already, keep that request."""
         job, group, attempt, node = execution
         id = execution_id(group, attempt, node)
@@ -104,7 +106,7 @@ class Requests(Writer):
             self._keys.kill,
             execution,
             lambda old: old or KillRecord(self._now(), by),
-            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.RUN, job, run=id),
+            lambda _, __: self._audit(by, AuditAction.ENDED, ObjectKind.RUN, job, run=id),
         )
 
     async def clear(self, name: str, *, by: str) -> None:
@@ -113,8 +115,8 @@ class Requests(Writer):
         await self._update(
             self._keys.clear,
             name,
-            lambda _: Clear(self._now(), by),
-            lambda _, __: self._audit(by, Action.CLEARED, ObjectKind.JOB, name),
+            lambda _: ClearHistoryRecord(self._now(), by),
+            lambda _, __: self._audit(by, AuditAction.CLEARED, ObjectKind.JOB, name),
         )
 
 
@@ -122,14 +124,14 @@ def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
     """Return the trigger, dated no earlier than its job: the clock of the server that wrote the job may be ahead."""
     if record.asked >= job.since:
         return record
-    at = max(record.at, job.since) if record.planned else record.at
+    at = max(record.at, job.since) if record.is_planned else record.at
     return msgspec.structs.replace(record, asked=job.since, at=at)
 
 
 # ---- Running fires of the past.
 
 
-class Backfills(Writer):
+class BackfillWriter(Writer):
     async def put(
         self, backfill: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None, left_out: Mapping[str, int]
     ) -> bool:
@@ -138,10 +140,10 @@ class Backfills(Writer):
         name = job.value.name
         key = self._keys.backfill(name)
         audit = self._audit(
-            backfill.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(backfill.fires)} fires"
+            backfill.by, AuditAction.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(backfill.fires)} fires"
         )
-        guards = [guard(self._keys.job(name), job), guard(key, old)]
-        effect = Deed(name, str(backfill.since), left_out=dict(left_out))
+        guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(key, old)]
+        effect = IdempotentRequest(name, str(backfill.since), left_out=dict(left_out))
         return await self._commit(guards, [Put(key, encode(backfill)), audit], effect) is not None
 
     async def cancel(self, name: str, *, by: str) -> Backfill | None:
@@ -154,40 +156,40 @@ class Backfills(Writer):
             return msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
 
         _, backfill = await self._update(
-            self._keys.backfill, name, make, lambda _, __: self._audit(by, Action.ENDED, ObjectKind.BACKFILL, name)
+            self._keys.backfill, name, make, lambda _, __: self._audit(by, AuditAction.ENDED, ObjectKind.BACKFILL, name)
         )
         return backfill
 
 
 # ---- Signed links, with which a job can be run without an account.
 
-MAX_LINKS: Final = 100
+MAX_LINKS_PER_JOB: Final = 100
 """Expired links don't count towards this limit."""
 _MAX_PRUNED_LINKS: Final = 20
 """Creating a link also deletes up to this many expired links of the job."""
 
 
-class LinkNotFound(JobError):
+class LinkNotFoundError(JobError):
     """There is no such link, or its signature is wrong. The message does not say which."""
 
     def __init__(self) -> None:
         super().__init__("", "there is no such link: it is mistyped, or was revoked")
 
 
-class LinkExpired(JobError):
+class LinkExpiredError(JobError):
     """The link has expired, was for a single use, or its owner has lost access."""
 
 
-Lapse = Callable[[str, Link], str]
+OwnerAccessCheck = Callable[[str, Link], str]
 """A function of a job name and a link that returns why the link's owner has lost access, or an empty string."""
 
 
-class Links(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], requests: Requests) -> None:
+class LinkWriter(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], requests: LeaderRequestWriter) -> None:
         super().__init__(store, mirror, now)
         self._requests = requests
 
-    def of(self, job: str) -> dict[str, Versioned[Link]]:
+    def list_for_job(self, job: str) -> dict[str, Versioned[Link]]:
         """Return the job's links by id, leaving out links of a deleted job with the same name."""
         links = self._mirror.links.get(job, {})
         return {id: link for id, link in links.items() if self._is_current(job, link.value)}
@@ -204,14 +206,14 @@ class Links(Writer):
         Raises JobNotFoundError, SpecError for wrong parameters, JobError if the job has too many links."""
         while True:
             current = self._require_job(job)
-            env = given_with(usable, current.value.parameters, spec)
-            await self.secret()
+            env = validate_trigger_env(usable, current.value.parameters, spec)
+            await self.ensure_secret()
             now = max(self._now(), current.value.since)
             old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][
                 :_MAX_PRUNED_LINKS
             ]
-            if len(self.of(job)) - len(old) >= MAX_LINKS:
-                raise JobError("", f"the job has {MAX_LINKS} links already: revoke some")
+            if len(self.list_for_job(job)) - len(old) >= MAX_LINKS_PER_JOB:
+                raise JobError("", f"the job has {MAX_LINKS_PER_JOB} links already: revoke some")
             id = secrets.token_hex(8)
             link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env, owner=owner)
             key = self._keys.link(job, id)
@@ -219,17 +221,17 @@ class Links(Writer):
             operations += [Delete(self._keys.link(job, other)) for other in old]
             values = _link_values(id, link)
             operations.append(
-                self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
+                self._audit(by, AuditAction.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
             )
-            guards = [guard(self._keys.job(job), current), Guard(key, 0)]
-            if await self._commit(guards, operations, Deed(job, id)) is not None:
+            guards = [guard_unchanged(self._keys.job(job), current), Guard(key, 0)]
+            if await self._commit(guards, operations, IdempotentRequest(job, id)) is not None:
                 return id, link
 
     def token(self, job: str, id: str, link: Link) -> str:
         """Return the secret part of a link's path. Only the link's creator may learn it."""
         secret = self._mirror.link_secret
         assert secret is not None, "the first link has created the secret"
-        return f"{id}.{signature(secret.value, job, id, link)}"
+        return f"{id}.{sign_link(secret.value, job, id, link)}"
 
     async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
         """Delete a link and return it as it was, or None if there is none."""
@@ -237,29 +239,29 @@ class Links(Writer):
         def audit(old: Link | None, _: Link | None) -> Put:
             assert old is not None, "only a change is audited"
             values = _link_values(id, old)
-            return self._audit(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description, old=values)
+            return self._audit(by, AuditAction.DELETED, ObjectKind.LINK, job, detail=old.description, old=values)
 
         old, new = await self._update(
             self._keys.link, (job, id), lambda old: None if old is None or self._is_current(job, old) else old, audit
         )
         return old if new is None else None
 
-    async def take(self, job: str, id: str, *, by: str, owner: LinkOwner | None) -> Link | None:
+    async def transfer(self, job: str, id: str, *, by: str, owner: LinkOwner | None) -> Link | None:
         """Give a link another owner, and return it, or None if there is none. Its URL stays the same."""
 
         def make(old: Link | None) -> Link | None:
             if old is None or not self._is_current(job, old):
                 return old
-            return msgspec.structs.replace(old, by=by, owner=owner, taken_from=old.maker, lapse="", copied=False)
+            return msgspec.structs.replace(old, by=by, owner=owner, taken_from=old.creator, lapse="", copied=False)
 
         def audit(old: Link | None, _: Link | None) -> Put:
             detail = f"took link {id} over from {old.by if old else ''}"
-            return self._audit(by, Action.CHANGED, ObjectKind.LINK, job, detail=detail)
+            return self._audit(by, AuditAction.CHANGED, ObjectKind.LINK, job, detail=detail)
 
         _, link = await self._update(self._keys.link, (job, id), make, audit)
         return link if link is not None and self._is_current(job, link) else None
 
-    async def settle(self, job: str, id: str, seen: Link, owner: LinkOwner, lapse: str) -> None:
+    async def record_owner_status(self, job: str, id: str, seen: Link, owner: LinkOwner, lapse: str) -> None:
         """Store a link's owner, and in `lapse` why the owner has lost access. Do nothing if the link has been
         transferred since it was read as `seen`."""
 
@@ -271,12 +273,12 @@ class Links(Writer):
         if make(seen) != seen:
             await self._update(self._keys.link, (job, id), make)
 
-    def check(self, job: str, token: str, check_owner: Lapse) -> Link:
+    def check(self, job: str, token: str, check_owner: OwnerAccessCheck) -> Link:
         """Return the link that a token belongs to. Raises LinkNotFoundError, and LinkExpiredError if it can't be used
         any more."""
         return self._validate_token(job, token, check_owner)[1].value
 
-    async def use(self, job: str, token: str, check_owner: Lapse) -> int:
+    async def use(self, job: str, token: str, check_owner: OwnerAccessCheck) -> int:
         """Run the link's job and return the group. The commit that requests the run also counts the use, so a
         single-use link starts only one run, even if several servers get it at once.
 
@@ -288,25 +290,27 @@ class Links(Writer):
             group = await self._requests.trigger(
                 job,
                 functools.partial(_build_trigger, id, link),
-                guards=[guard(key, stored)],
-                beside=[Put(key, encode(used))],
-                source=f"made by {link.maker}" + (f", taken over by {link.by}" if link.by != link.maker else ""),
+                guards=[guard_unchanged(key, stored)],
+                extra_operations=[Put(key, encode(used))],
+                source=f"made by {link.creator}" + (f", taken over by {link.by}" if link.by != link.creator else ""),
             )
             if group is not None:
                 return group
 
-    def _validate_token(self, job: str, token: str, check_owner: Lapse) -> tuple[str, Versioned[Link]]:
+    def _validate_token(self, job: str, token: str, check_owner: OwnerAccessCheck) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
-        link, secret = self.of(job).get(id), self._mirror.link_secret
-        if link is None or secret is None or not is_signed(secret.value, job, id, link.value, signed):
-            raise LinkNotFound
-        if (fault := link.value.fault(self._now())) is not None:
-            raise LinkExpired("", fault)
+        link, secret = self.list_for_job(job).get(id), self._mirror.link_secret
+        if link is None or secret is None or not has_valid_signature(secret.value, job, id, link.value, signed):
+            raise LinkNotFoundError
+        if (fault := link.value.unusable_reason(self._now())) is not None:
+            raise LinkExpiredError("", fault)
         if check_owner(job, link.value):  # users of a link don't learn who its owner is
-            raise LinkExpired("", "the link has ended with its owner's access: ask an administrator to take it over")
+            raise LinkExpiredError(
+                "", "the link has ended with its owner's access: ask an administrator to take it over"
+            )
         return id, link
 
-    async def secret(self) -> LinkSecret:
+    async def ensure_secret(self) -> LinkSecret:
         """Return the secret that signs links. The first call creates it."""
         _, secret = await self._update(
             self._keys.link_secret, None, lambda old: old or LinkSecret(secrets.token_hex(32), self._now())
@@ -316,11 +320,11 @@ class Links(Writer):
 
 def _link_values(id: str, link: Link) -> FieldValues:
     """Return the values of a link that audit events keep."""
-    expires = rfc3339(link.expires)
-    return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": concealed(link.env)}
+    expires = format_rfc3339(link.expires)
+    return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": conceal_values(link.env)}
 
 
 def _build_trigger(id: str, link: Link, job: Job, now: TimeNs) -> TriggerRecord:
     """Return the trigger for one use of a link."""
-    env = given(job.parameters, {}, link.env)
+    env = build_trigger_env(job.parameters, {}, link.env)
     return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)

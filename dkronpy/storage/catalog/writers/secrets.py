@@ -15,14 +15,14 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dkronpy.core.model.auth.activity import ObjectKind
-from dkronpy.core.model.auth.credentials import SecretRecord, no_secret
+from dkronpy.core.model.auth.audit import ObjectKind
+from dkronpy.core.model.auth.credentials import SecretRecord, unknown_secret_message
 from dkronpy.core.values.differences import Concealed, FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import EditConflict, HasDependents, NamedRecords, WriteHooks
+from dkronpy.storage.catalog.writing import EditConflictError, HasDependentsError, NamedRecords, WriteHooks
 from dkronpy.storage.store.contract import Store
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
@@ -31,11 +31,11 @@ from dkronpy.util.plain_text import MAX_LISTED_NAMES
 _NONCE_BYTES = 12
 
 
-class NoKey(Exception):
+class NoKeyError(Exception):
     """The servers have no key, or none of their keys can decrypt a secret."""
 
 
-class Sealing:
+class SecretCipher:
     """Encrypts with the primary key, the first of `keys`, which all servers have. Decrypts with any of `keys` or of
     `old_keys`, which only this server has. Both raise NoKeyError if there is no suitable key.
 
@@ -45,14 +45,14 @@ class Sealing:
         self._keys = keys
         self._old_keys = old_keys
 
-    def seal(self, name: str, secret: bytes) -> str:
+    def encrypt(self, name: str, secret: bytes) -> str:
         keys = self._keys()
         if not keys:
-            raise NoKey
+            raise NoKeyError
         nonce = os.urandom(_NONCE_BYTES)
         return base64.b64encode(nonce + _derive_cipher(keys[0]).encrypt(nonce, secret, name.encode())).decode()
 
-    def open(self, name: str, ciphertext: str) -> bytes:
+    def decrypt(self, name: str, ciphertext: str) -> bytes:
         return self._decrypt_with(name, ciphertext, (*self._keys(), *self._old_keys()))
 
     def is_current(self, name: str, ciphertext: str) -> bool:
@@ -72,7 +72,7 @@ class Sealing:
     def _can_decrypt(self, name: str, ciphertext: str, keys: Sequence[bytes]) -> bool:
         try:
             self._decrypt_with(name, ciphertext, keys)
-        except NoKey:
+        except NoKeyError:
             return False
         return True
 
@@ -81,7 +81,7 @@ class Sealing:
         for key in keys:
             with suppress(InvalidTag):
                 return _derive_cipher(key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], name.encode())
-        raise NoKey
+        raise NoKeyError
 
 
 @functools.lru_cache(maxsize=16)
@@ -91,52 +91,57 @@ def _derive_cipher(key: bytes) -> AESGCM:
 
 # ---- Records that contain secrets.
 
-NOT_SEALED: Final = (
+NO_KEY_MESSAGE: Final = (
     "can't be stored, because the servers have no key to encrypt it: start every node with the same --encrypt, which "
     "dkron keygen prints"
 )
-OLD_KEY: Final = (
+RESTORE_KEY_HINT: Final = (
     "or restore that key: the --encrypt of all nodes, or store.key in the data directory of one server, which has to "
     "restart and then shares the secrets with the others"
 )
 
 
-class Sealed(Protocol):
+class EncryptedRecord(Protocol):
     """A record with encrypted secrets."""
 
     @property
     def sealed(self) -> str: ...
 
 
-_Record = TypeVar("_Record", bound=Sealed)
+_Record = TypeVar("_Record", bound=EncryptedRecord)
 
 
-class Unusable(Exception):
+class UnusableRecordError(Exception):
     """The record doesn't exist, or its secrets can't be read. The message says what to do."""
 
 
-class SealedRecords(NamedRecords[_Record]):
+class EncryptedRecords(NamedRecords[_Record]):
     """Writes records with secrets that the servers can read, but users can't."""
 
-    owner = "{}"
+    secret_name_format = "{}"
     """The format that turns a record's name into the name with which its secret is encrypted (see `SecretCipher`)."""
 
     def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], cipher: Sealing, hooks: Sequence[WriteHooks] = ()
+        self,
+        store: Store,
+        mirror: Mirror,
+        now: Callable[[], TimeNs],
+        cipher: SecretCipher,
+        hooks: Sequence[WriteHooks] = (),
     ) -> None:
         super().__init__(store, mirror, now, hooks)
-        self._sealing = cipher
+        self._cipher = cipher
 
-    def _seal(self, name: str, secret: bytes) -> str:
-        return self._sealing.seal(self.owner.format(name), secret)
+    def _encrypt(self, name: str, secret: bytes) -> str:
+        return self._cipher.encrypt(self.secret_name_format.format(name), secret)
 
-    def _open(self, name: str, ciphertext: str) -> bytes:
-        return self._sealing.open(self.owner.format(name), ciphertext)
+    def _decrypt(self, name: str, ciphertext: str) -> bytes:
+        return self._cipher.decrypt(self.secret_name_format.format(name), ciphertext)
 
     def _is_private(self, name: str, record: _Record) -> bool:
-        return bool(record.sealed) and self._sealing.is_private(self.owner.format(name), record.sealed)
+        return bool(record.sealed) and self._cipher.is_private(self.secret_name_format.format(name), record.sealed)
 
-    def unshared(self) -> list[str]:
+    def describe_unshared(self) -> list[str]:
         """Return a message for each record whose secrets no other server can read."""
         return [
             f"{self._audited_as} {name} can be read only with this server's store.key: start every node with the same "
@@ -145,18 +150,24 @@ class SealedRecords(NamedRecords[_Record]):
             if self._is_private(name, record.value)
         ]
 
-    async def seal_again(self, *, only_private: bool = False) -> None:
+    async def reencrypt(self, *, only_private: bool = False) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed. With `only_private`, do that
         only for secrets that no other server can read."""
 
         def with_primary_key(name: str, old: _Record | None) -> _Record | None:
-            if old is None or not old.sealed or self._sealing.is_current(self.owner.format(name), old.sealed):
+            if (
+                old is None
+                or not old.sealed
+                or self._cipher.is_current(self.secret_name_format.format(name), old.sealed)
+            ):
                 return old
             if only_private and not self._is_private(name, old):
                 return old
             try:
-                return msgspec.structs.replace(cast("Any", old), sealed=self._seal(name, self._open(name, old.sealed)))
-            except NoKey:
+                return msgspec.structs.replace(
+                    cast("Any", old), sealed=self._encrypt(name, self._decrypt(name, old.sealed))
+                )
+            except NoKeyError:
                 return old
 
         for name, record in tuple(self._mirror.table(self._kind).items()):
@@ -168,42 +179,44 @@ class SealedRecords(NamedRecords[_Record]):
 # ---- Secrets of jobs. Users can write them, but only runs receive their values.
 
 
-class JobSecrets(SealedRecords[SecretRecord]):
+class JobSecretWriter(EncryptedRecords[SecretRecord]):
     _audited_as = ObjectKind.SECRET
-    owner = "secret {}"
+    secret_name_format = "secret {}"
 
     @property
     def _kind(self) -> RecordKind[str, SecretRecord]:
         return self._keys.secret
 
-    def _values(self, name: str, record: SecretRecord) -> FieldValues:
+    def _audit_values(self, name: str, record: SecretRecord) -> FieldValues:
         return {"value": Concealed(record.sealed), "description": record.description}
 
     def _hidden_changes(self, name: str, old: SecretRecord, new: SecretRecord) -> Sequence[str]:
         return ("value",) if old.sealed != new.sealed else ()
 
-    def opened(self, name: str) -> str:
+    def read_value(self, name: str) -> str:
         """Return the value of a secret. Raises UnusableRecordError."""
         record = self._get(name)
         if record is None:
-            raise Unusable(no_secret(name))
+            raise UnusableRecordError(unknown_secret_message(name))
         try:
-            return self._open(name, record.sealed).decode()
-        except NoKey:
-            fix = f"set it again with dkron secret set {name}, {OLD_KEY}"
-            raise Unusable(f"this server does not have the key that encrypts secret {name!r}: {fix}") from None
+            return self._decrypt(name, record.sealed).decode()
+        except NoKeyError:
+            fix = f"set it again with dkron secret set {name}, {RESTORE_KEY_HINT}"
+            raise UnusableRecordError(
+                f"this server does not have the key that encrypts secret {name!r}: {fix}"
+            ) from None
 
     def faults(self) -> list[str]:
         """Return a message for each secret that this server can't read, or that only this server can read."""
-        faults = self.unshared()
+        faults = self.describe_unshared()
         for name in sorted(self._mirror.secrets):
             try:
-                self.opened(name)
-            except Unusable as error:
+                self.read_value(name)
+            except UnusableRecordError as error:
                 faults.append(str(error))
         return faults
 
-    def users(self) -> dict[str, list[str]]:
+    def jobs_by_secret(self) -> dict[str, list[str]]:
         """Return the names of the jobs that use each secret, sorted."""
         return {name: sorted(jobs) for (kind, name), jobs in self._mirror.references.items() if kind == "secret"}
 
@@ -215,7 +228,7 @@ class JobSecrets(SealedRecords[SecretRecord]):
 
         def make(old: SecretRecord | None) -> SecretRecord:
             if create and old is not None:
-                raise EditConflict("name", f"secret {name!r} already exists")
+                raise EditConflictError("name", f"secret {name!r} already exists")
             if value is None and old is None:
                 raise SpecError([("value", "is missing: a new secret needs one")])
             old_description = old.description if old else ""
@@ -223,26 +236,26 @@ class JobSecrets(SealedRecords[SecretRecord]):
             if old is not None and (value is None or self._has_value(name, old, value)):
                 return old if text == old.description else SecretRecord(old.sealed, text, self._now(), by)
             try:
-                return SecretRecord(self._seal(name, (value or "").encode()), text, self._now(), by)
-            except NoKey:
-                raise SpecError([("value", NOT_SEALED)]) from None
+                return SecretRecord(self._encrypt(name, (value or "").encode()), text, self._now(), by)
+            except NoKeyError:
+                raise SpecError([("value", NO_KEY_MESSAGE)]) from None
 
         return await self._put(name, make, by=by)
 
     def _has_value(self, name: str, record: SecretRecord, value: str) -> bool:
         try:
-            return self._open(name, record.sealed).decode() == value
-        except NoKey:
+            return self._decrypt(name, record.sealed).decode() == value
+        except NoKeyError:
             return False
 
-    async def delete(self, name: str, *, by: str, sees: Callable[[str], bool]) -> SecretRecord | None:
+    async def delete(self, name: str, *, by: str, can_see: Callable[[str], bool]) -> SecretRecord | None:
         """Delete a secret and return its record, or None if there is none. If jobs use the secret, raise
         HasDependentsError, which only names the jobs that `can_see` accepts."""
 
         def check(_: SecretRecord | None) -> None:
-            if users := self.users().get(name):
-                shown = list(filter(sees, users))[:MAX_LISTED_NAMES]
+            if users := self.jobs_by_secret().get(name):
+                shown = list(filter(can_see, users))[:MAX_LISTED_NAMES]
                 others = ["others"] if len(shown) < len(users) else []
-                raise HasDependents("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
+                raise HasDependentsError("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
 
         return await self._delete(name, check, by=by)

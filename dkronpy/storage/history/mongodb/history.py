@@ -23,21 +23,21 @@ from pymongo.errors import (
 from pymongo.monitoring import ServerHeartbeatListener
 from pymongo.uri_parser import parse_uri
 
-from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
-from dkronpy.storage.history.mongodb.schema import ACT, EXTERNAL, MIGRATIONS, SPARSE
-from dkronpy.storage.history.mongodb.tables import MongoTables, acknowledged
-from dkronpy.storage.history.options import Password, in_url
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
+from dkronpy.storage.history.mongodb.schema import AUDIT_INDEXES, EXTERNAL_ID_FIELD, MIGRATIONS, SPARSE_INDEXES
+from dkronpy.storage.history.mongodb.tables import MongoTables, is_acknowledged
+from dkronpy.storage.history.options import PasswordSource, use_url_password
 from dkronpy.storage.history.server import (
-    ANSWER_TIMEOUT,
-    CONNECT_TIMEOUT,
-    HistoryAway,
-    Names,
+    CONNECT_TIMEOUT_SECONDS,
+    TRANSACTION_TIMEOUT_SECONDS,
+    HistoryUnavailableError,
     ServerHistory,
-    advised,
-    load_files,
-    outstanding,
+    TlsOptionNames,
+    add_tls_hint,
+    load_tls_files,
+    pending_migrations,
 )
-from dkronpy.util.files.text import Version, version_of
+from dkronpy.util.files.text import FileVersion, file_version
 
 if TYPE_CHECKING:
     from pymongo.monitoring import (
@@ -52,14 +52,14 @@ if TYPE_CHECKING:
 
 Database = AsyncDatabase[dict[str, Any]]
 
-_TLS_OPTION_NAMES: Final = Names("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
+_TLS_OPTION_NAMES: Final = TlsOptionNames("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
 
 
 class MongoServer:
     """Connects to the server at a URI. A pymongo client keeps the password and the certificates that it was created
     with, so the client is replaced when they change."""
 
-    def __init__(self, dsn: str, password: Password) -> None:
+    def __init__(self, dsn: str, password: PasswordSource) -> None:
         self._dsn = dsn
         self._password = password
         extra_options = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
@@ -72,7 +72,7 @@ class MongoServer:
         password, versions = await asyncio.to_thread(self._read_files)
         secrets = (password, *versions)
         if self._client is None or self._secrets != secrets:
-            load_files(
+            load_tls_files(
                 SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES
             )  # pymongo's errors don't name the file
             outdated, self._client, self._secrets = self._client, _MongoClient(self._dsn, password), secrets
@@ -82,8 +82,8 @@ class MongoServer:
         await database.command("ping")
         return database
 
-    def _read_files(self) -> tuple[str | None, list[Version]]:
-        return self._password(), [version_of(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
+    def _read_files(self) -> tuple[str | None, list[FileVersion]]:
+        return self._password(), [file_version(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
 
     async def close(self) -> None:
         client, self._client = self._client, None
@@ -101,9 +101,9 @@ class _MongoClient:
             journal=True,
             appname="dkronpy",
             event_listeners=[self._heartbeats],
-            serverSelectionTimeoutMS=int(CONNECT_TIMEOUT * 1000),
-            connectTimeoutMS=int(CONNECT_TIMEOUT * 1000),
-            socketTimeoutMS=int(ANSWER_TIMEOUT * 1000),
+            serverSelectionTimeoutMS=int(CONNECT_TIMEOUT_SECONDS * 1000),
+            connectTimeoutMS=int(CONNECT_TIMEOUT_SECONDS * 1000),
+            socketTimeoutMS=int(TRANSACTION_TIMEOUT_SECONDS * 1000),
             **extra_options,
         )
         self.database = self._client.get_default_database()
@@ -142,7 +142,7 @@ class _Heartbeats(ServerHeartbeatListener):
     async def finish(self) -> None:
         """Wait until no heartbeat is under way, but no longer than the connect timeout."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(CONNECT_TIMEOUT):
+            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 await self._idle.wait()
 
 
@@ -156,7 +156,9 @@ class MongoHistory(ServerHistory[Database]):
     """A history in a database of its own, `mongodb://USER:PASSWORD@HOST:PORT/DATABASE`, with the options of MongoDB's
     URIs (`replicaSet`, `tls`, `tlsCAFile`, ...). Raises ValueError for an invalid URI."""
 
-    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+    def __init__(
+        self, dsn: str, *, password: PasswordSource = use_url_password, output_limit: OutputLimit = keep_whole_output
+    ) -> None:
         super().__init__(output_limit)
         try:
             if dsn.startswith("mongodb://"):  # checking mongodb+srv:// would need DNS
@@ -183,17 +185,17 @@ class MongoHistory(ServerHistory[Database]):
             raise HistoryError("the history's database belongs to another program: name an empty one")
         await connection["dkron_history"].update_one({"_id": "schema"}, {"$setOnInsert": {"version": 0}}, upsert=True)
         version = schema["version"] if schema else 0
-        for number, collections in enumerate(outstanding(MIGRATIONS, version), version + 1):
+        for number, collections in enumerate(pending_migrations(MIGRATIONS, version), version + 1):
             for collection, indexes in collections.items():
                 models = [
-                    IndexModel(list(fields.items()), name=name, sparse=name in SPARSE)
+                    IndexModel(list(fields.items()), name=name, sparse=name in SPARSE_INDEXES)
                     for name, fields in indexes.items()
                 ]
                 await connection[collection].create_indexes(models)
             await connection["dkron_history"].update_one({"_id": "schema"}, {"$max": {"version": number}})
-        await connection["execution"].create_index(EXTERNAL, name="by_external_id", sparse=True)
+        await connection["execution"].create_index(EXTERNAL_ID_FIELD, name="by_external_id", sparse=True)
         await connection["act"].create_indexes(
-            [IndexModel(list(fields.items()), name=name) for name, fields in ACT.items()]
+            [IndexModel(list(fields.items()), name=name) for name, fields in AUDIT_INDEXES.items()]
         )
 
     def _tables(self, connection: Database) -> MongoTables:
@@ -211,17 +213,17 @@ class MongoHistory(ServerHistory[Database]):
     async def _commit(self, connection: Database) -> None:
         self._interrupted = False
 
-    def _translated(self, error: Exception) -> Exception:
-        message = advised(f"the history in MongoDB failed: {str(error)[:500]}")
+    def _translate_error(self, error: Exception) -> Exception:
+        message = add_tls_hint(f"the history in MongoDB failed: {str(error)[:500]}")
         code = error.code if isinstance(error, OperationFailure) else None
         match error:
             # pymongo raises InvalidOperation for a client that has been closed.
             case ConnectionFailure() | OSError() | TimeoutError() | InvalidOperation():
-                return HistoryAway(message)
-            case WriteConcernError() | BulkWriteError() if not acknowledged(error):
-                return HistoryAway(f"{message}; a majority of the replica set must have each write")
+                return HistoryUnavailableError(message)
+            case WriteConcernError() | BulkWriteError() if not is_acknowledged(error):
+                return HistoryUnavailableError(f"{message}; a majority of the replica set must have each write")
             case PyMongoError() if code in _DISK_FULL_CODES:
-                return HistoryFull(f"{message}; free some space on its disk")
+                return HistoryFullError(f"{message}; free some space on its disk")
             case PyMongoError() if code in _ACCESS_DENIED_CODES:
                 return HistoryError(f"can't open the history in MongoDB: {str(error)[:500]}")
             case PyMongoError():

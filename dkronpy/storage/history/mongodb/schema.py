@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from pymongo import ReplaceOne
 
-from dkronpy.core.model.auth.activity import Action, AuditEntry
-from dkronpy.storage.history.contract import AuditLog, AuditQuery, Found
+from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
+from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,14 +34,14 @@ MIGRATIONS: Final = (
 """The indexes that each version of the schema adds: 1 is ascending, -1 descending, and `grp` is the id of a run. The
 collection `dkron_history` holds the version."""
 
-SPARSE: Final = frozenset({"uncounted"})
+SPARSE_INDEXES: Final = frozenset({"uncounted"})
 """The names of the indexes that leave out documents without the indexed field."""
 
-EXTERNAL: Final = "external_id"
+EXTERNAL_ID_FIELD: Final = "external_id"
 """The field for the id that an external run has in the system that ran it. Its index is created whenever it is missing,
 without a new schema version, so that older releases can still open the database."""
 
-ACT: Final = {
+AUDIT_INDEXES: Final = {
     "by_name": {"name": 1, "_id": -1},
     "by_who": {"by": 1, "_id": -1},
     "by_action": {"action": 1, "_id": -1},
@@ -52,14 +52,14 @@ ACT: Final = {
 # ---- The audit log, in the collection `act`.
 
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(AuditEntry).decode
+_decode: Final = msgspec.json.Decoder(AuditEvent).decode
 
 
 class MongoAuditLog(AuditLog):
     def __init__(self, database: AsyncDatabase[dict[str, Any]]) -> None:
         self._collection = database["act"]
 
-    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+    async def write(self, events: Mapping[str, AuditEvent]) -> None:
         documents = [
             {
                 "_id": id,
@@ -70,13 +70,13 @@ class MongoAuditLog(AuditLog):
                 "origin": event.origin,
                 "record": _encode(event),
             }
-            for id, event in acts.items()
+            for id, event in events.items()
         ]
         await self._collection.bulk_write(
             [ReplaceOne({"_id": document["_id"]}, document, upsert=True) for document in documents], ordered=False
         )
 
-    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+    async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         exact_fields = {"by": query.by, "action": query.action, "kind": query.kind, "origin": query.origin}
         id_range = {"$gte": query.since} | ({"$lt": query.before} if query.before else {})
         conditions: list[dict[str, Any]] = [{"_id": id_range}]
@@ -84,7 +84,7 @@ class MongoAuditLog(AuditLog):
         if query.names:
             conditions.append({"name": {"$in": list(query.names)}})
         if query.allowed is not None:
-            conditions.append({"action": {"$ne" if query.allowed else "$eq": Action.REFUSED.value}})
+            conditions.append({"action": {"$ne" if query.allowed else "$eq": AuditAction.REFUSED.value}})
         cursor = self._collection.find({"$and": conditions}, ["record"]).sort("_id", -1).limit(limit)
         return [(document["_id"], _decode(document["record"])) for document in await cursor.to_list()]
 

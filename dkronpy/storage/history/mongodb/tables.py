@@ -14,13 +14,14 @@ import msgspec
 from pymongo import ReplaceOne, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount
-from dkronpy.storage.history.mongodb.schema import EXTERNAL, MongoAuditLog
-from dkronpy.storage.history.rules import ENDED, IDLE, bounds, ended
-from dkronpy.storage.history.tables import DayChange, Extent, Key, Piece, Tables
+from dkronpy.storage.history.mongodb.schema import EXTERNAL_ID_FIELD, MongoAuditLog
+from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds
+from dkronpy.storage.history.tables import DayChange, Extent, Piece, Tables
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from pymongo.asynchronous.cursor import AsyncCursor
     from pymongo.asynchronous.database import AsyncDatabase
 
-    from dkronpy.storage.history.contract import Position, Query
+    from dkronpy.storage.history.contract import ExecutionQuery, PagePosition
 
     Database = AsyncDatabase[dict[str, Any]]
     Document = dict[str, Any]
@@ -40,7 +41,7 @@ _DUPLICATE_KEY_CODE: Final = 11000
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(Execution).decode
 _encode_statistics: Final = msgspec.msgpack.Encoder().encode
-_decode_statistics: Final = msgspec.msgpack.Decoder(JobFigures).decode
+_decode_statistics: Final = msgspec.msgpack.Decoder(JobStatistics).decode
 
 
 class MongoTables(Tables):
@@ -50,7 +51,7 @@ class MongoTables(Tables):
         self._job = database["job"]
         self._day = database["day"]
         self._statistics = database["figures"]
-        self.acts = MongoAuditLog(database)
+        self.audit_log = MongoAuditLog(database)
 
     async def _find_executions(
         self, conditions: Mapping[str, Any], order: Sequence[tuple[str, int]] | None = None, limit: int = 0
@@ -60,18 +61,18 @@ class MongoTables(Tables):
 
     # ---- executions
 
-    async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
+    async def get_executions(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution]:
         executions = await self._find_executions({"_id": {"$in": [_id(key) for key in keys]}})
         return {execution.key: execution for execution in executions}
 
-    async def find(self, external_id: str) -> list[Execution]:
-        return await self._find_executions({EXTERNAL: external_id})
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
+        return await self._find_executions({EXTERNAL_ID_FIELD: external_id})
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         if not executions:
             return
         write_id = uuid.uuid4().hex
-        uncounted: dict[Key, list[list[Any]]] = {}
+        uncounted: dict[ExecutionKey, list[list[Any]]] = {}
         for key, *day in days:
             uncounted.setdefault(key, []).append(day)
         operations: list[ReplaceOne[Document]] = []
@@ -87,7 +88,7 @@ class MongoTables(Tables):
             await self._execution.bulk_write(operations, ordered=False)
         except BulkWriteError as error:
             # If the stored record must stay, the upsert tries to insert a second one with its key.
-            if not acknowledged(error) or any(
+            if not is_acknowledged(error) or any(
                 write_error["code"] != _DUPLICATE_KEY_CODE for write_error in error.details["writeErrors"]
             ):
                 raise
@@ -124,20 +125,20 @@ class MongoTables(Tables):
             with suppress(DuplicateKeyError):  # the day exists and has counted the write
                 await self._day.update_one({"_id": date, "writes": {"$ne": write_id}}, change, upsert=True)
 
-    async def remove(self, keys: Sequence[Key]) -> None:
+    async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         ids = [_id(key) for key in keys]
         # The output goes first, because after an interruption it could not be found without its execution.
         await self._output.delete_many({"run": {"$in": ids}})
         await self._execution.delete_many({"_id": {"$in": ids}})
 
-    async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
+    async def read_page(self, query: ExecutionQuery, after: PagePosition | None, limit: int) -> list[Execution]:
         page: list[Execution] = []
         for conditions in _page_filters(query, after):
             if len(page) < limit:
                 page += await self._find_executions(conditions, _QUERY_SORT, limit - len(page))
         return page
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         # Without a position to continue from, there is at most one range.
         for conditions in _page_filters(query, None):
             return await self._execution.count_documents(conditions)
@@ -158,7 +159,7 @@ class MongoTables(Tables):
 
     # ---- output
 
-    async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
+    async def last_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Extent]:
         ids = {_id(key): key for key in keys}
         newest: list[Document] = [
             {"$match": {"run": {"$in": list(ids)}}},
@@ -168,34 +169,34 @@ class MongoTables(Tables):
         documents = await (await self._output.aggregate(newest)).to_list()
         return {ids[document["_id"]]: _extent(document) for document in documents}
 
-    async def _all_extents(self, keys: Collection[Key]) -> dict[Key, list[Extent]]:
+    async def _all_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, list[Extent]]:
         """Return the extents of each output's pieces, in order."""
         ids = {_id(key): key for key in keys}
         cursor = self._output.find({"run": {"$in": list(ids)}}, ["run", "start", "stop"])
-        extents: dict[Key, list[Extent]] = {}
+        extents: dict[ExecutionKey, list[Extent]] = {}
         for document in await _fetch_sorted(cursor, [("start", 1)]):
             extents.setdefault(ids[document["run"]], []).append(_extent(document))
         return extents
 
-    async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
+    async def extents(self, key: ExecutionKey, begin: int, end: int) -> list[Extent]:
         cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "stop"])
         return [_extent(document) for document in await _fetch_sorted(cursor, [("start", 1)])]
 
-    async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
+    async def pieces(self, key: ExecutionKey, begin: int, end: int) -> list[Piece]:
         cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "data"])
         return [(document["start"], document["data"]) for document in await _fetch_sorted(cursor, [("start", 1)])]
 
-    async def next_start(self, key: Key, offset: int) -> int:
+    async def next_start(self, key: ExecutionKey, offset: int) -> int:
         cursor = self._output.find({"run": _id(key), "start": {"$gt": offset}}, ["start"]).limit(1)
         return (await _fetch_sorted(cursor, [("start", 1)]))[0]["start"]
 
-    async def append(self, key: Key, start: int, data: bytes) -> None:
+    async def append(self, key: ExecutionKey, start: int, data: bytes) -> None:
         (stored,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
         unchanged = {"_id": stored["_id"], "stop": stored["stop"]}
         grown = {"data": stored["data"] + data, "stop": stored["stop"] + len(data)}
         await self._output.update_one(unchanged, {"$set": grown})
 
-    async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None:
+    async def insert_pieces(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> None:
         operations = [
             UpdateOne(
                 {"_id": _piece_id(key, start)},
@@ -206,10 +207,10 @@ class MongoTables(Tables):
         ]
         await self._output.bulk_write(operations, ordered=False)
 
-    async def trim(self, key: Key, kept_from: int) -> None:
+    async def trim(self, key: ExecutionKey, kept_from: int) -> None:
         await self._output.delete_many({"run": _id(key), "stop": {"$lte": kept_from}})
 
-    async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
+    async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         stored = await self._all_extents(lengths)
         sizes = {key: extents[-1].end for key, extents in stored.items()}
         ids = {
@@ -218,7 +219,7 @@ class MongoTables(Tables):
             for extent in extents
             if extent.end > sizes[key] - lengths[key]
         }
-        tails: dict[Key, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
+        tails: dict[ExecutionKey, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
         cursor = self._output.find({"_id": {"$in": list(ids)}}, ["start", "data"])
         for document in await _fetch_sorted(cursor, [("start", 1)]):
             tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
@@ -226,12 +227,16 @@ class MongoTables(Tables):
 
     # ---- counters, merge limits and statistics
 
-    async def days(self, first: str, last: str) -> list[DayCount]:
+    async def daily_counts(self, first: str, last: str) -> list[DayCount]:
         documents = await self._day.find({"_id": {"$gte": first, "$lte": last}}, ["success", "failed"]).to_list()
         return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
 
-    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
-        conditions = {"job": {"$in": list(jobs)}, "state": _any_of(ENDED), "ended": {"$gte": since, "$lte": until}}
+    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+        conditions = {
+            "job": {"$in": list(jobs)},
+            "state": _any_of(ENDED_STATES),
+            "ended": {"$gte": since, "$lte": until},
+        }
         cursor = self._execution.find(conditions, {"ended": 1, "state": 1, "_id": 0})
         return [(document["ended"], State(document["state"]), 1) async for document in cursor]
 
@@ -247,22 +252,22 @@ class MongoTables(Tables):
             if not await self._execution.find_one({"job": job}, ["job"]):
                 await self._job.delete_one({"_id": job})
 
-    async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> list[JobStatistics]:
         documents = await self._statistics.find({"_id": {"$in": list(jobs)}}, ["record"]).to_list()
         return [_decode_statistics(document["record"]) for document in documents]
 
-    async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
+    async def list_statistics(self, after: str, limit: int) -> list[JobStatistics]:
         cursor = self._statistics.find({"_id": {"$gt": after}}, ["record"]).limit(limit)
         return [_decode_statistics(document["record"]) for document in await _fetch_sorted(cursor, [("_id", 1)])]
 
-    async def put_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         operations: list[ReplaceOne[Document]] = [
             ReplaceOne({"_id": record.job}, {"_id": record.job, "record": _encode_statistics(record)}, upsert=True)
-            for record in figures
+            for record in statistics
         ]
         await self._statistics.bulk_write(operations, ordered=False)
 
-    async def remove_figures(self, job: str) -> None:
+    async def remove_statistics(self, job: str) -> None:
         await self._statistics.delete_one({"_id": job})
 
     # ---- retention
@@ -281,16 +286,20 @@ class MongoTables(Tables):
                     return document["grp"]
         return None
 
-    async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
+    async def oldest_keys(
+        self, job: str, states: Collection[State] | None, until: int, limit: int
+    ) -> list[ExecutionKey]:
         conditions: Document = {"job": job, "grp": {"$lte": until}}
         if states is not None:
             conditions["state"] = _any_of(states)
         return await self._find_keys(conditions, "grp", limit)
 
-    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+    async def keys_ended_before(
+        self, job: str, states: Collection[State], before: TimeNs, limit: int
+    ) -> list[ExecutionKey]:
         return await self._find_keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
 
-    async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[Key]:
+    async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[ExecutionKey]:
         cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
         return [
             (document["job"], document["grp"], document["attempt"], document["node"])
@@ -302,7 +311,7 @@ class MongoTables(Tables):
         documents = await _fetch_sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
         return documents[0]["ended"] if documents else None
 
-    async def over_size(self, job: str, size: int, limit: int) -> int | None:
+    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         total, newest = 0, None
         conditions = {"job": job, "size": {"$gt": 0}}
         async with self._execution.find(conditions, ["grp", "size"]).sort([("grp", -1)]) as cursor:
@@ -314,11 +323,11 @@ class MongoTables(Tables):
         return None
 
     async def unmerged_groups(self, job: str, above: int) -> list[int]:
-        conditions = {"job": job, "state": _any_of(IDLE), "grp": {"$gt": above}}
+        conditions = {"job": job, "state": _any_of(NOT_RUN_STATES), "grp": {"$gt": above}}
         return sorted({document["grp"] for document in await self._execution.find(conditions, ["grp"]).to_list()})
 
 
-def acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
+def is_acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
     """Return whether, in spite of `error`, a quorum has acknowledged what was written."""
     return isinstance(error, BulkWriteError) and not error.details.get("writeConcernErrors")
 
@@ -336,13 +345,13 @@ def execution_document(execution: Execution) -> Document:
         "attempt": execution.attempt,
         "node": execution.node,
         "state": execution.state.value,
-        "ended": ended(execution),
+        "ended": end_time(execution),
         "size": execution.output_size,
         "weight": _precedence(execution.state),
         "record": _encode(execution),
     }
     if execution.reported:
-        document[EXTERNAL] = execution.reported
+        document[EXTERNAL_ID_FIELD] = execution.reported
     return document
 
 
@@ -350,14 +359,14 @@ def _precedence(state: State) -> int:
     """Rank a state. A record only replaces a record whose state has the same or a lower rank."""
     if state is State.LOST:
         return 1
-    return 2 if state.final else 0
+    return 2 if state.is_final else 0
 
 
-def _id(key: Key) -> str:
+def _id(key: ExecutionKey) -> str:
     return f"{key[0]}\0{key[1]}\0{key[2]}\0{key[3]}"
 
 
-def _piece_id(key: Key, start: int) -> str:
+def _piece_id(key: ExecutionKey, start: int) -> str:
     return f"{_id(key)}\0{start}"
 
 
@@ -365,7 +374,7 @@ def _extent(document: Document) -> Extent:
     return Extent(document["start"], document["stop"] - document["start"])
 
 
-def _overlap_filter(key: Key, begin: int, end: int) -> Document:
+def _overlap_filter(key: ExecutionKey, begin: int, end: int) -> Document:
     return {"run": _id(key), "start": {"$lt": end}, "stop": {"$gt": begin}}
 
 
@@ -373,13 +382,13 @@ def _any_of(states: Collection[State]) -> Document:
     return {"$in": [state.value for state in states]}
 
 
-def _page_filters(query: Query, after: Position | None) -> Iterator[Document]:
+def _page_filters(query: ExecutionQuery, after: PagePosition | None) -> Iterator[Document]:
     """Yield conditions that together list the executions after a position, in the query's order. See
     `page_statements` in `sql/statements.py`.
 
     Where an index has the state before the columns of the order, the conditions name the states. MongoDB then merges
     their ranges without sorting."""
-    since, until = bounds(query)
+    since, until = group_bounds(query)
     base: Document = {}
     if query.states is not None or query.job is None or query.node is not None:
         base["state"] = _any_of(State if query.states is None else query.states)

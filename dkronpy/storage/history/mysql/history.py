@@ -12,20 +12,27 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 import asyncmy
 from asyncmy import Connection, errors
 
-from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
-from dkronpy.storage.history.mysql.schema import ACT, EXTERNAL_RUN, MIGRATIONS, RUNS, VERSION_KEY, VERSION_KEY_HELD
-from dkronpy.storage.history.options import Password, in_url
-from dkronpy.storage.history.server import (
-    CONNECT_TIMEOUT,
-    NO_KEY,
-    NO_VIEW,
-    HistoryAway,
-    ServerHistory,
-    advised,
-    load_files,
-    outstanding,
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
+from dkronpy.storage.history.mysql.schema import (
+    ADD_VERSION_KEY_SQL,
+    AUDIT_TABLE_SQL,
+    EXTERNAL_RUN_TABLE_SQL,
+    HAS_VERSION_KEY_SQL,
+    MIGRATIONS,
+    RUNS_VIEW_SQL,
 )
-from dkronpy.storage.history.sql.statements import NAMED, Columns, Parameters, RowByRowConnection, Rows
+from dkronpy.storage.history.options import PasswordSource, use_url_password
+from dkronpy.storage.history.server import (
+    CONNECT_TIMEOUT_SECONDS,
+    NO_PRIMARY_KEY_WARNING,
+    NO_VIEW_WARNING,
+    HistoryUnavailableError,
+    ServerHistory,
+    add_tls_hint,
+    load_tls_files,
+    pending_migrations,
+)
+from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sql.tables import SqlTables
 
 if TYPE_CHECKING:
@@ -73,7 +80,7 @@ class MysqlConnection(RowByRowConnection):
         async with self._connection.cursor() as cursor:
             await cursor.executemany(statement, [[_encode_value(value) for value in row] for row in rows])
 
-    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+    def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         parameters: Parameters = {}
         selects: list[str] = []
         for row in rows:
@@ -92,7 +99,7 @@ class MysqlConnection(RowByRowConnection):
 @lru_cache(maxsize=2048)
 def _to_pyformat(statement: str) -> str:
     """Return a statement with `%(name)s` for each `:name`."""
-    return NAMED.sub(r"%(\1)s", statement.replace("%", "%%"))
+    return PARAMETER_PATTERN.sub(r"%(\1)s", statement.replace("%", "%%"))
 
 
 def _encode_value(value: Any) -> Any:
@@ -115,7 +122,7 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
         "db": unquote(parts.path.strip("/")),
         "charset": "utf8mb4",
         "autocommit": True,
-        "connect_timeout": CONNECT_TIMEOUT,
+        "connect_timeout": CONNECT_TIMEOUT_SECONDS,
         "init_command": _SET_MODE_SQL,
     }
     if context := _create_tls_context(query):
@@ -132,7 +139,7 @@ def _create_tls_context(query: dict[str, str]) -> ssl.SSLContext | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if "sslrootcert" not in query:
         context.load_default_certs()
-    load_files(context, query)
+    load_tls_files(context, query)
     context.check_hostname = mode == "verify-full"
     if mode == "require":
         context.verify_mode = ssl.CERT_NONE
@@ -163,7 +170,9 @@ class MysqlHistory(ServerHistory[Connection]):
     For TLS, `sslmode` is require, verify-ca or verify-full, and `sslrootcert`, `sslcert` and `sslkey` name files.
     Raises ValueError for an invalid DSN."""
 
-    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+    def __init__(
+        self, dsn: str, *, password: PasswordSource = use_url_password, output_limit: OutputLimit = keep_whole_output
+    ) -> None:
         super().__init__(output_limit)
         connect_options(dsn)  # rejects an invalid DSN now instead of at the first connection
         self._dsn = dsn
@@ -186,7 +195,7 @@ class MysqlHistory(ServerHistory[Connection]):
         fetch = MysqlConnection(connection).fetch
         ((locked,),) = await fetch("SELECT GET_LOCK(concat('dkron history ', database()), 5)")
         if not locked:
-            raise HistoryAway("another server is creating the history's tables")
+            raise HistoryUnavailableError("another server is creating the history's tables")
         rows = await fetch(
             "SELECT table_name FROM information_schema.tables "
             "WHERE table_schema = database() "
@@ -201,18 +210,18 @@ class MysqlHistory(ServerHistory[Connection]):
         if not version_rows:
             await fetch("INSERT INTO dkron_history VALUES (0)")
         version = version_rows[0][0] if version_rows else 0
-        for number, statements in enumerate(outstanding(MIGRATIONS, version), version + 1):
+        for number, statements in enumerate(pending_migrations(MIGRATIONS, version), version + 1):
             for statement in statements:
                 await fetch(statement)
             await fetch(f"UPDATE dkron_history SET version = {number}")
         if "external_run" not in names:
-            await fetch(EXTERNAL_RUN)
+            await fetch(EXTERNAL_RUN_TABLE_SQL)
         if "act" not in names:
-            await fetch(ACT)
-        if not await fetch(VERSION_KEY_HELD):
-            await self._execute_optional(connection, VERSION_KEY, NO_KEY)
+            await fetch(AUDIT_TABLE_SQL)
+        if not await fetch(HAS_VERSION_KEY_SQL):
+            await self._execute_optional(connection, ADD_VERSION_KEY_SQL, NO_PRIMARY_KEY_WARNING)
         if "runs" not in names:
-            await self._execute_optional(connection, RUNS, NO_VIEW)
+            await self._execute_optional(connection, RUNS_VIEW_SQL, NO_VIEW_WARNING)
         await fetch("SELECT RELEASE_LOCK(concat('dkron history ', database()))")
 
     async def _execute_optional(self, connection: Connection, statement: str, warning: str) -> None:
@@ -233,21 +242,21 @@ class MysqlHistory(ServerHistory[Connection]):
     async def _commit(self, connection: Connection) -> None:
         await MysqlConnection(connection).fetch("COMMIT")
 
-    def _translated(self, error: Exception) -> Exception:
+    def _translate_error(self, error: Exception) -> Exception:
         if isinstance(error, OSError | TimeoutError | EOFError):
-            return HistoryAway(f"the history in MySQL failed: {str(error) or type(error).__name__}")
+            return HistoryUnavailableError(f"the history in MySQL failed: {str(error) or type(error).__name__}")
         if not isinstance(error, errors.MySQLError) or isinstance(error, errors.DataError):
             return error
         code = error.args[0] if error.args else None
-        reason = advised(str(error.args[-1])) if error.args else type(error).__name__
+        reason = add_tls_hint(str(error.args[-1])) if error.args else type(error).__name__
         message = f"the history in MySQL failed: {reason} ({code})"
         if code in _DISK_FULL_CODES:
-            return HistoryFull(f"{message}; free some space on its disk")
+            return HistoryFullError(f"{message}; free some space on its disk")
         if code in _ACCESS_DENIED_CODES:
             advice = _TLS_HINT if code in _TLS_REQUIRED_CODES and "ssl" not in self._dsn.partition("?")[2] else ""
             return HistoryError(f"can't open the history in MySQL: {reason}{advice}")
         if code in _UNAVAILABLE_CODES or isinstance(error, errors.InterfaceError):
-            return HistoryAway(message)
+            return HistoryUnavailableError(message)
         return HistoryError(message)
 
 

@@ -48,7 +48,7 @@ MIGRATIONS: Final = (
 )
 """Item n migrates the schema from version n to n + 1. The table `dkron_history` holds the version."""
 
-EXTERNAL_RUN: Final = """
+EXTERNAL_RUN_TABLE_SQL: Final = """
     CREATE TABLE external_run (
         job VARBINARY(256) NOT NULL,
         grp BIGINT NOT NULL,
@@ -62,7 +62,7 @@ EXTERNAL_RUN: Final = """
 """This table, the audit table and the view `runs` are created whenever they are missing. They don't raise the schema
 version, so that older releases can still open the database."""
 
-ACT: Final = """
+AUDIT_TABLE_SQL: Final = """
     CREATE TABLE act (
         id VARBINARY(64) PRIMARY KEY,
         who VARBINARY(1024) NOT NULL,
@@ -77,10 +77,10 @@ ACT: Final = """
     ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC
 """
 
-VERSION_KEY: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
+ADD_VERSION_KEY_SQL: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
 """Release 0.1.0 created this table without a primary key."""
 
-VERSION_KEY_HELD: Final = """
+HAS_VERSION_KEY_SQL: Final = """
     SELECT 1 FROM information_schema.statistics
     WHERE table_schema = database() AND table_name = 'dkron_history' AND index_name = 'PRIMARY'
 """
@@ -111,7 +111,7 @@ def _same_key(piece: str) -> str:
     return " AND ".join(f"{piece}.{column} = e.{column}" for column in ("job", "grp", "attempt", "node"))
 
 
-RUNS: Final = f"""
+RUNS_VIEW_SQL: Final = f"""
 CREATE VIEW runs AS SELECT
     {_text_sql("e.job")} AS job,
     concat(e.grp, '-', e.attempt, if(e.node = '', '', '-'), {_text_sql("e.node")}) AS id,

@@ -14,20 +14,27 @@ from urllib.parse import parse_qsl, urlencode
 import asyncpg
 from asyncpg import Connection
 
-from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
-from dkronpy.storage.history.options import Password, in_url
-from dkronpy.storage.history.postgresql.schema import missing
-from dkronpy.storage.history.server import HistoryAway, ServerHistory, advised, load_files
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
+from dkronpy.storage.history.options import PasswordSource, use_url_password
+from dkronpy.storage.history.postgresql.schema import find_missing_changes
+from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory, add_tls_hint, load_tls_files
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
-from dkronpy.storage.history.sql.statements import NAMED, Columns, Parameters, Rows, SqlConnection
-from dkronpy.storage.history.sql.tables import EXECUTION, KEY, OUTPUT, execution_rows, piece_rows, same_key
+from dkronpy.storage.history.sql.statements import PARAMETER_PATTERN, Columns, Parameters, Rows, SqlConnection
+from dkronpy.storage.history.sql.tables import (
+    EXECUTION_COLUMNS,
+    KEY_COLUMNS,
+    OUTPUT_COLUMNS,
+    execution_rows,
+    piece_rows,
+    same_key,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from dkronpy.core.model.nodes.messages import ExecutionKey
     from dkronpy.core.model.runs.execution import Execution
     from dkronpy.storage.history.options import HistoryOptions
-    from dkronpy.storage.history.tables import Key
 
 # ---- The history's SQL in PostgreSQL's dialect.
 
@@ -46,10 +53,10 @@ class PostgresConnection(SqlConnection):
         self._connection = connection
 
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
-        text, names = numbered(statement)
+        text, names = number_parameters(statement)
         return await self._connection.fetch(text, *(parameters[name] for name in names))
 
-    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+    def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         arrays = ", ".join(f"CAST(:w{n} AS {_ARRAY_TYPES[kind]})" for n, kind in enumerate(columns.values()))
         parameters = {f"w{n}": list(values) for n, values in enumerate(zip(*rows, strict=True))}
         return f"unnest({arrays}) AS wanted ({', '.join(columns)})", parameters
@@ -62,56 +69,58 @@ class PostgresConnection(SqlConnection):
 
     async def insert_returning(self, table: str, columns: Columns, rows: Rows, clauses: str) -> Rows:
         """Insert rows with `clauses` at the end of the statement. Return the rows of its RETURNING clause."""
-        source, parameters = self.wanted(columns, rows)
+        source, parameters = self.inline_table(columns, rows)
         return await self.fetch(
             f"INSERT INTO {table} ({', '.join(columns)}) SELECT * FROM {source} {clauses}", **parameters
         )
 
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
-        source, parameters = self.wanted(columns, rows)
+        source, parameters = self.inline_table(columns, rows)
         same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in columns)
         await self.fetch(f"DELETE FROM {table} USING {source} WHERE {same}", **parameters)
 
 
 @lru_cache(maxsize=2048)
-def numbered(statement: str) -> tuple[str, tuple[str, ...]]:
+def number_parameters(statement: str) -> tuple[str, tuple[str, ...]]:
     """Return a statement with `$1`, `$2`, ... for each `:name`, and the names in that order."""
     numbers: dict[str, int] = {}
 
     def number(match: re.Match[str]) -> str:
         return f"${numbers.setdefault(match[1], len(numbers) + 1)}"
 
-    return NAMED.sub(number, statement), tuple(numbers)
+    return PARAMETER_PATTERN.sub(number, statement), tuple(numbers)
 
 
 # ---- A history's tables in PostgreSQL, which inserts new rows without reading first.
 
-_RETURNING_KEY_SQL = f"RETURNING {', '.join(KEY)}"
+_RETURNING_KEY_SQL = f"RETURNING {', '.join(KEY_COLUMNS)}"
 
 
 class PostgresTables(IndexedTables):
-    in_words = PostgresConnection.contains
+    words_contain = PostgresConnection.contains
 
     def __init__(self, connection: PostgresConnection, *, indexed: bool = True) -> None:
         super().__init__(connection, indexed=indexed)
         self._postgres = connection
 
-    async def add(self, executions: Sequence[Execution]) -> tuple[set[Key], dict[Key, Execution]]:
+    async def insert_new(
+        self, executions: Sequence[Execution]
+    ) -> tuple[set[ExecutionKey], dict[ExecutionKey, Execution]]:
         rows = await self._postgres.insert_returning(
             "execution",
-            EXECUTION,
+            EXECUTION_COLUMNS,
             execution_rows(executions),
             f"ON CONFLICT (job, grp, attempt, node) DO NOTHING {_RETURNING_KEY_SQL}",
         )
-        added: set[Key] = set(map(tuple, rows))
+        added: set[ExecutionKey] = set(map(tuple, rows))
         await self._put_external(execution for execution in executions if execution.key in added)
         others = [e.key for e in executions if e.key not in added] if len(added) < len(executions) else ()
-        return added, await self.executions(others)
+        return added, await self.get_executions(others)
 
-    async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
+    async def begin_outputs(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> set[ExecutionKey]:
         new = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
         rows = await self._postgres.insert_returning(
-            "output", OUTPUT, piece_rows(pieces), f"{new} {_RETURNING_KEY_SQL}"
+            "output", OUTPUT_COLUMNS, piece_rows(pieces), f"{new} {_RETURNING_KEY_SQL}"
         )
         return set(map(tuple, rows))
 
@@ -141,8 +150,8 @@ class PostgresServer:
     statements of a session are only used on a direct connection. Settings are never sent while connecting, because
     PgBouncer rejects or drops them."""
 
-    def __init__(self, dsn: str, password: Password) -> None:
-        self._dsn, settings = separated(dsn)
+    def __init__(self, dsn: str, password: PasswordSource) -> None:
+        self._dsn, settings = split_session_settings(dsn)
         self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
         values = ", ".join(
             f"({_quote_literal(name)}, {_quote_literal(value)})"
@@ -150,16 +159,16 @@ class PostgresServer:
         )
         self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
         self._password = password
-        self.pooled = False
+        self.is_pooled = False
         """Whether a pooler has been noticed."""
 
     @property
-    def begin(self) -> str:
+    def begin_sql(self) -> str:
         """The SQL that begins a transaction with the settings."""
-        return f"BEGIN; SELECT set_config(name, value, true) {self._settings}" if self.pooled else "BEGIN"
+        return f"BEGIN; SELECT set_config(name, value, true) {self._settings}" if self.is_pooled else "BEGIN"
 
     async def connect(self) -> Connection:
-        if not self.pooled:
+        if not self.is_pooled:
             connection = await self._open_connection()
             # This condition only holds on a direct connection, because a pooler hides the id of the server's process.
             direct = f"WHERE pg_backend_pid() = {connection.get_server_pid()}"
@@ -171,19 +180,19 @@ class PostgresServer:
             if status != "SELECT 0":
                 return connection
             connection.terminate()
-            self.pooled = True
+            self.is_pooled = True
         return await self._open_connection(statement_cache_size=0)
 
     async def _open_connection(self, **options: int) -> Connection:
         # Check the files first: asyncpg's errors don't name the file, and a hanging file would block the event loop.
-        await asyncio.to_thread(load_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
+        await asyncio.to_thread(load_tls_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
         password = await asyncio.to_thread(self._password)
         return await asyncpg.connect(
             self._dsn, password=password, server_settings={"application_name": "dkronpy"}, **options
         )
 
 
-def separated(dsn: str) -> tuple[str, dict[str, str]]:
+def split_session_settings(dsn: str) -> tuple[str, dict[str, str]]:
     """Split a URL into the URL without the session's settings, and these settings."""
     address, _, query = dsn.partition("?")
     parameters = parse_qsl(query, keep_blank_values=True)
@@ -222,7 +231,9 @@ class PostgresHistory(ServerHistory[Connection]):
 
     `dsn` is `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` with libpq's options, such as `sslmode`."""
 
-    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+    def __init__(
+        self, dsn: str, *, password: PasswordSource = use_url_password, output_limit: OutputLimit = keep_whole_output
+    ) -> None:
         super().__init__(output_limit)
         self._server = PostgresServer(dsn, password)
 
@@ -233,23 +244,23 @@ class PostgresHistory(ServerHistory[Connection]):
         connection.terminate()
 
     async def _migrate(self, connection: Connection) -> None:
-        await connection.execute(self._server.begin)
-        if await missing(connection):
+        await connection.execute(self._server.begin_sql)
+        if await find_missing_changes(connection):
             # Another server may be making the same changes, so take the lock and check again. That needs a new
             # transaction, because this one has cached which tables are missing and may not see new tables.
             await connection.execute("ROLLBACK")
             await self._begin(connection)
-            for change in await missing(connection):
-                await change.make(connection)
+            for change in await find_missing_changes(connection):
+                await change.apply(connection)
         ((self._indexed,),) = await connection.fetch("SELECT to_regclass('output_words') IS NOT NULL")
         await connection.execute("COMMIT")
 
     @asynccontextmanager
-    async def _reading(self, connection: Connection) -> AsyncGenerator[None]:
-        if not self._server.pooled:
+    async def _read_context(self, connection: Connection) -> AsyncGenerator[None]:
+        if not self._server.is_pooled:
             yield
             return
-        await connection.execute(self._server.begin)
+        await connection.execute(self._server.begin_sql)
         yield
         await connection.execute("COMMIT")
 
@@ -257,22 +268,22 @@ class PostgresHistory(ServerHistory[Connection]):
         return PostgresTables(PostgresConnection(connection), indexed=self._indexed)
 
     async def _begin(self, connection: Connection) -> None:
-        await connection.execute(f"{self._server.begin}; {_WRITE_LOCK_SQL}")
+        await connection.execute(f"{self._server.begin_sql}; {_WRITE_LOCK_SQL}")
 
     async def _commit(self, connection: Connection) -> None:
         await connection.execute("COMMIT")
 
-    def _translated(self, error: Exception) -> Exception:
-        message = advised(f"the history in PostgreSQL failed: {str(error) or type(error).__name__}")
+    def _translate_error(self, error: Exception) -> Exception:
+        message = add_tls_hint(f"the history in PostgreSQL failed: {str(error) or type(error).__name__}")
         match error:
             case asyncpg.DiskFullError():
-                return HistoryFull(f"{message}; free some space on its disk")
+                return HistoryFullError(f"{message}; free some space on its disk")
             case asyncpg.InvalidAuthorizationSpecificationError() | asyncpg.InvalidCatalogNameError():
                 return HistoryError(f"can't open the history in PostgreSQL: {error}")
             case ValueError() if isinstance(error, asyncpg.InterfaceError):  # a parameter that PostgreSQL can't hold
                 return error
             case _ if isinstance(error, _UNAVAILABLE_ERRORS + _CLOSED_ERRORS):
-                return HistoryAway(message)
+                return HistoryUnavailableError(message)
             case asyncpg.PostgresError():
                 return HistoryError(message)
             case _:

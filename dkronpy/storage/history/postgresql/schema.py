@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import asyncpg
 
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.history.server import NO_KEY, NO_VIEW, outstanding
+from dkronpy.storage.history.server import NO_PRIMARY_KEY_WARNING, NO_VIEW_WARNING, pending_migrations
 
 if TYPE_CHECKING:
     from asyncpg import Connection
@@ -52,7 +52,7 @@ MIGRATIONS: Final = (
 )
 """Script n updates the schema from version n to n + 1. The table `dkron_history` holds the version."""
 
-EXTERNAL_RUN: Final = """
+EXTERNAL_RUN_TABLE_SQL: Final = """
     CREATE TABLE external_run (
         job text COLLATE "C" NOT NULL,
         grp bigint NOT NULL,
@@ -66,7 +66,7 @@ EXTERNAL_RUN: Final = """
 """This table, the audit table and the view `runs` are created whenever they are missing. They don't raise the schema
 version, so that older releases can still open the database."""
 
-ACT: Final = """
+AUDIT_TABLE_SQL: Final = """
     CREATE TABLE act (
         id text COLLATE "C" PRIMARY KEY,
         who text COLLATE "C" NOT NULL,
@@ -81,10 +81,10 @@ ACT: Final = """
     CREATE INDEX act_by_action ON act (action, id);
 """
 
-VERSION_KEY: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
+ADD_VERSION_KEY_SQL: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
 """Release 0.1.0 created this table without a primary key."""
 
-EXECUTION_KEY: Final = """
+ADD_EXECUTION_KEY_SQL: Final = """
     ALTER TABLE execution ADD PRIMARY KEY (job, grp, attempt, node);
     DO $$ BEGIN
         IF current_setting('server_version_num')::integer >= 130000 THEN
@@ -108,7 +108,7 @@ _RECORD_JSON_SQL: Final = r"replace(convert_from(record, 'UTF8'), '\u0000', '\uf
 _STARTED_NS: Final = "(doc ->> 'started')::bigint"
 _FINISHED_NS: Final = "(doc ->> 'finished')::bigint"
 
-RUNS: Final = f"""
+RUNS_VIEW_SQL: Final = f"""
 -- An output may contain any bytes, and begin in the middle of a character if its beginning was dropped.
 CREATE OR REPLACE FUNCTION dkron_text(data bytea) RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
 BEGIN
@@ -156,7 +156,7 @@ def _invalidation_trigger(name: str, change: str) -> str:
 
 
 # Words are not compressed: most are ids and times, and the database searches them in place.
-WORDS: Final = f"""
+TEXT_INDEX_SQL: Final = f"""
     CREATE TABLE output_words (upto bigint PRIMARY KEY, data bytea);
     ALTER TABLE output_words ALTER COLUMN data SET STORAGE EXTERNAL;
     CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
@@ -173,7 +173,7 @@ WORDS: Final = f"""
     {_invalidation_trigger("late_output", "INSERT ON output")}
     {_invalidation_trigger("longer_output", "UPDATE ON output")}
 """
-NO_INDEX: Final = "searches by text in the history have no index, because the database rejects it: %s"
+NO_INDEX_WARNING: Final = "searches by text in the history have no index, because the database rejects it: %s"
 
 
 # ---- Brings the tables of a history in PostgreSQL up to date.
@@ -198,7 +198,7 @@ class SchemaChange(NamedTuple):
     script: str
     warning: str = ""
 
-    async def make(self, connection: Connection) -> None:
+    async def apply(self, connection: Connection) -> None:
         """Apply the change within the current transaction."""
         if not self.warning:
             await connection.execute(self.script)
@@ -212,7 +212,7 @@ class SchemaChange(NamedTuple):
             log.warning(self.warning, error)
 
 
-async def missing(connection: Connection) -> list[SchemaChange]:
+async def find_missing_changes(connection: Connection) -> list[SchemaChange]:
     """Return the changes that the schema lacks. Raises HistoryError if the database is unsuitable or too new."""
     (stored,) = await connection.fetch(_INSPECT_SCHEMA_SQL)
     encoding, schema, is_ours, executions, external_run, audit, view, words, version_key, execution_key = stored
@@ -229,19 +229,19 @@ async def missing(connection: Connection) -> list[SchemaChange]:
     else:
         changes.append(SchemaChange("CREATE TABLE dkron_history (version integer PRIMARY KEY)"))
         changes.append(SchemaChange("INSERT INTO dkron_history VALUES (0)"))
-    if scripts := outstanding(MIGRATIONS, version):
+    if scripts := pending_migrations(MIGRATIONS, version):
         changes += [SchemaChange(script) for script in scripts]
         changes.append(SchemaChange(f"UPDATE dkron_history SET version = {len(MIGRATIONS)}"))
     if not external_run:
-        changes.append(SchemaChange(EXTERNAL_RUN))
+        changes.append(SchemaChange(EXTERNAL_RUN_TABLE_SQL))
     if not audit:
-        changes.append(SchemaChange(ACT))
+        changes.append(SchemaChange(AUDIT_TABLE_SQL))
     if is_ours and not version_key:
-        changes.append(SchemaChange(VERSION_KEY, NO_KEY))
+        changes.append(SchemaChange(ADD_VERSION_KEY_SQL, NO_PRIMARY_KEY_WARNING))
     if not execution_key:
-        changes.append(SchemaChange(EXECUTION_KEY, NO_KEY))
+        changes.append(SchemaChange(ADD_EXECUTION_KEY_SQL, NO_PRIMARY_KEY_WARNING))
     if not view:
-        changes.append(SchemaChange(RUNS, NO_VIEW))
+        changes.append(SchemaChange(RUNS_VIEW_SQL, NO_VIEW_WARNING))
     if not words:
-        changes.append(SchemaChange(WORDS, NO_INDEX))
+        changes.append(SchemaChange(TEXT_INDEX_SQL, NO_INDEX_WARNING))
     return changes

@@ -13,11 +13,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from dkronpy.storage.history.output import joined
-from dkronpy.storage.history.rules import HIGHEST, LOWEST, RAN
-from dkronpy.storage.history.sql.statements import Columns, possible_spans, word_parts, words_of
-from dkronpy.storage.history.sql.tables import SqlTables, by_output
-from dkronpy.storage.history.tables import Indexed
+from dkronpy.storage.history.output import join_pieces
+from dkronpy.storage.history.rules import MAX_INT64, MIN_INT64, RAN_STATES
+from dkronpy.storage.history.sql.statements import Columns, extract_words, possible_spans, word_parts
+from dkronpy.storage.history.sql.tables import SqlTables, group_by_output
+from dkronpy.storage.history.tables import IndexProgress
 from dkronpy.storage.history.text import Needle
 
 if TYPE_CHECKING:
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
     from dkronpy.storage.history.sql.statements import Rows, Span, SqlConnection
 
-BLOCK: Final = 256
-STEP: Final = 8 * BLOCK
-AT_ONCE: Final = 256
+MIN_BLOCK_RUNS: Final = 256
+RUNS_PER_TRANSACTION: Final = 8 * MIN_BLOCK_RUNS
+BLOCKS_PER_SEARCH: Final = 256
 _MAX_WORD_BYTES_PER_RUN: Final = 1000
 """A block with more is not indexed, because searching its words would take as long as searching its outputs."""
 _MAX_SEARCH_WORDS: Final = 3
@@ -40,53 +40,53 @@ _BLOCK_COLUMNS: Final[Columns] = {"upto": int, "data": bytes}
 class IndexedTables(SqlTables):
     """SQL tables with the text search index. `indexed` is false if the database did not allow creating the index."""
 
-    in_words: ClassVar[str]
+    words_contain: ClassVar[str]
     """The SQL condition that a block's words, in the column `data`, contain the bytes `:text`."""
 
     def __init__(self, sql: SqlConnection, *, indexed: bool = True) -> None:
         super().__init__(sql)
         self.indexed = indexed
 
-    async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
+    async def candidate_spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
         if not self.indexed:
-            return await super().spans(text, since, until)
-        parts = word_parts(self._sql.searchable(text))[:_MAX_SEARCH_WORDS]
-        condition = self._sql.contains_any_case if text.any_case else self.in_words
+            return await super().candidate_spans(text, since, until)
+        parts = word_parts(self._sql.searchable_part(text))[:_MAX_SEARCH_WORDS]
+        condition = self._sql.contains_any_case if text.any_case else self.words_contain
         contains = " AND ".join(condition.replace(":text", f":part{n}") for n in range(len(parts)))
         rows = await self._sql.fetch(
             f"SELECT upto, CASE WHEN data IS NULL OR length(data) = 0 OR ({contains}) THEN 1 ELSE 0 END "
             "FROM output_words WHERE upto <= coalesce((SELECT min(upto) FROM output_words WHERE upto >= :until), "
             ":until) ORDER BY upto DESC LIMIT :limit",
             until=until,
-            limit=AT_ONCE,
+            limit=BLOCKS_PER_SEARCH,
             **{f"part{n}": part for n, part in enumerate(parts)},
         )
         blocks = [(upto, bool(match)) for upto, match in rows]
-        if len(blocks) < AT_ONCE or blocks[-1][0] < since:
+        if len(blocks) < BLOCKS_PER_SEARCH or blocks[-1][0] < since:
             return possible_spans(blocks, since - 1, until), None
         last, _ = blocks.pop()
         return possible_spans(blocks, last, until), last
 
-    async def index(self, done: Indexed) -> tuple[Indexed, bool]:
+    async def update_text_index(self, progress: IndexProgress) -> tuple[IndexProgress, bool]:
         """Rebuild invalidated blocks first. Then build blocks for new runs, and merge blocks whose runs were
         deleted."""
         if not self.indexed:
-            return done, False
-        invalidated = await self._find_block("min(upto)", "data IS NULL AND upto > :position", done.filled)
+            return progress, False
+        invalidated = await self._find_block("min(upto)", "data IS NULL AND upto > :position", progress.rebuilt_until)
         if invalidated is not None:
             above = await self._find_block("max(upto)", "upto < :position", invalidated)
             filled = await self._build_blocks(above, invalidated, await self._oldest_runs(above, invalidated))
-            return done._replace(filled=filled), True
-        newest = await self._find_block("max(upto)", "upto > :position", LOWEST)
-        runs = await self._oldest_runs(newest, HIGHEST)
-        more = len(runs) == STEP
+            return progress._replace(rebuilt_until=filled), True
+        newest = await self._find_block("max(upto)", "upto > :position", MIN_INT64)
+        runs = await self._oldest_runs(newest, MAX_INT64)
+        more = len(runs) == RUNS_PER_TRANSACTION
         if more:
-            await self._build_blocks(newest, HIGHEST, runs)
-        return Indexed(swept=await self._merge_sparse_blocks(done.swept)), more
+            await self._build_blocks(newest, MAX_INT64, runs)
+        return IndexProgress(checked_until=await self._merge_sparse_blocks(progress.checked_until)), more
 
-    async def empty_blocks(self, groups: Collection[int]) -> None:
+    async def invalidate_blocks(self, groups: Collection[int]) -> None:
         """Invalidate the blocks that contain these run ids."""
-        newest = await self._find_block("max(upto)", "upto > :position", LOWEST)
+        newest = await self._find_block("max(upto)", "upto > :position", MIN_INT64)
         late = {group for group in groups if newest is not None and group <= newest}
         for group in late:
             await self._sql.fetch(
@@ -97,19 +97,19 @@ class IndexedTables(SqlTables):
 
     async def _merge_sparse_blocks(self, position: int) -> int:
         """Merge the next blocks from `position` on if half of their runs were deleted. Return where to continue."""
-        number = 2 * STEP // BLOCK
+        number = 2 * RUNS_PER_TRANSACTION // MIN_BLOCK_RUNS
         rows = await self._sql.fetch(
             "SELECT upto FROM output_words WHERE upto >= :position ORDER BY upto LIMIT :limit",
             position=position,
             limit=number + 1,
         )
         if len(rows) <= number:
-            return LOWEST
+            return MIN_INT64
         above, upto = rows[0][0], rows[-1][0]
         left = await self._sql.fetch(
-            f"SELECT count(*) FROM ({self._runs_sql()}) AS runs", above=above, upto=upto, limit=STEP
+            f"SELECT count(*) FROM ({self._runs_sql()}) AS runs", above=above, upto=upto, limit=RUNS_PER_TRANSACTION
         )
-        if left[0][0] < STEP:
+        if left[0][0] < RUNS_PER_TRANSACTION:
             await self._build_blocks(above, upto, await self._oldest_runs(above, upto))
         return upto
 
@@ -119,7 +119,10 @@ class IndexedTables(SqlTables):
     async def _oldest_runs(self, above: int | None, upto: int, limit: int | None = None) -> Rows:
         """Return the id and the job of the oldest runs in (above, upto], by default `RUNS_PER_TRANSACTION` of them."""
         return await self._sql.fetch(
-            f"{self._runs_sql()} ORDER BY grp LIMIT :limit", above=_lower_bound(above), upto=upto, limit=limit or STEP
+            f"{self._runs_sql()} ORDER BY grp LIMIT :limit",
+            above=_lower_bound(above),
+            upto=upto,
+            limit=limit or RUNS_PER_TRANSACTION,
         )
 
     def _runs_sql(self) -> str:
@@ -127,22 +130,22 @@ class IndexedTables(SqlTables):
         runs = f"SELECT grp, job FROM execution{self._sql.hint('by_state')} WHERE grp > :above AND grp <= :upto"
         return " UNION ALL ".join(
             f"SELECT * FROM ({runs} AND state = '{state}' ORDER BY grp LIMIT :limit) AS s{n}"
-            for n, state in enumerate(RAN)
+            for n, state in enumerate(RAN_STATES)
         )
 
     async def _build_blocks(self, above: int | None, upto: int, runs: Rows) -> int:
         """Build blocks for `runs`, the oldest runs in (above, upto], in place of the old blocks. Return the last
         `upto`."""
-        if len(runs) == STEP:
+        if len(runs) == RUNS_PER_TRANSACTION:
             # The limit may have cut off rows with the last id. Leave that id out, or if it is the only id, read on.
             last = runs[-1][0]
             upto = max((group for group, _ in runs if group < last), default=last)
             runs = (
-                await self._oldest_runs(above, last, HIGHEST)
+                await self._oldest_runs(above, last, MAX_INT64)
                 if upto == last
                 else [run for run in runs if run[0] <= upto]
             )
-        count = max(len(runs) // BLOCK, 1)
+        count = max(len(runs) // MIN_BLOCK_RUNS, 1)
         blocks = sorted({*(runs[len(runs) * n // count][0] for n in range(1, count)), upto})
         jobs = {job for _, job in runs}
         # Most outputs are one small piece. Others may be long, or in pieces that have to be joined.
@@ -154,7 +157,7 @@ class IndexedTables(SqlTables):
         for lower, end, block_texts in zip([above, *blocks], blocks, texts, strict=False):
             whole = [text for text in block_texts if text is not None]
             words = (
-                words_of(whole)
+                extract_words(whole)
                 if len(whole) == len(block_texts)
                 else await self._extract_words_of_long_outputs(jobs, lower, end)
             )
@@ -172,14 +175,14 @@ class IndexedTables(SqlTables):
         if sum(size for (size,) in sizes) > _MAX_AVERAGE_PIECE_BYTES * len(sizes):
             return b""
         columns = "output.job, output.grp, output.attempt, output.node, start, data"
-        outputs = by_output(await self._select_pieces(columns, jobs, above, upto)).values()
-        return words_of(text for output in outputs for _, text in joined(output, 0, HIGHEST))
+        outputs = group_by_output(await self._select_pieces(columns, jobs, above, upto)).values()
+        return extract_words(text for output in outputs for _, text in join_pieces(output, 0, MAX_INT64))
 
     async def _select_pieces(self, columns: str, jobs: Collection[str], above: int | None, upto: int) -> Rows:
         """Select `columns` from the pieces of the jobs' outputs in (above, upto]."""
         if not jobs:
             return []
-        source, parameters = self._sql.wanted({"job": str}, [(job,) for job in jobs])
+        source, parameters = self._sql.inline_table({"job": str}, [(job,) for job in jobs])
         return await self._sql.fetch(
             f"SELECT {columns} FROM {source} {self._sql.join} output ON output.job = wanted.job "
             "AND output.grp > :above AND output.grp <= :upto",
@@ -190,4 +193,4 @@ class IndexedTables(SqlTables):
 
 
 def _lower_bound(above: int | None) -> int:
-    return LOWEST if above is None else above
+    return MIN_INT64 if above is None else above

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import Action, AuditEntry
+from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import AuditLog, AuditQuery, Found
-from dkronpy.storage.history.rules import ENDED, bounds, parts_of
+from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery
+from dkronpy.storage.history.rules import ENDED_STATES, group_bounds, split_by_job
 from dkronpy.storage.history.text import Needle
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from dkronpy.storage.history.contract import Position, Query
+    from dkronpy.storage.history.contract import ExecutionQuery, PagePosition
 
 # ---- A connection to an SQL database, and the differences in its dialect.
 
@@ -29,7 +29,7 @@ Columns = Mapping[str, type[int] | type[str] | type[bytes]]
 """A table's columns, in order, and their types."""
 Rows = Sequence[Sequence[Any]]
 
-NAMED: Final = re.compile(r":([a-z_]+\d*)")
+PARAMETER_PATTERN: Final = re.compile(r":([a-z_]+\d*)")
 """Matches a parameter in a statement, such as `:job`."""
 
 
@@ -54,16 +54,16 @@ class SqlConnection(ABC):
         """Return what to add to a table's name to force the use of `index` (None: the primary key)."""
         return ""
 
-    def searchable(self, text: Needle) -> bytes:
+    def searchable_part(self, text: Needle) -> bytes:
         """Return as much of a text as the database can search for."""
-        return text.clue
+        return text.searchable_part
 
     @abstractmethod
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
         """Execute a statement with a value for each `:name` in it, and return its rows."""
 
     @abstractmethod
-    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+    def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         """Return the SQL and the parameters of an inline table of `rows` for a FROM clause. Its alias is `wanted`."""
 
     @abstractmethod
@@ -124,21 +124,21 @@ _MAX_INDEXED_CHARS: Final = 250
 _MAX_PRUNED_EVENTS: Final = 2000
 
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(AuditEntry).decode
+_decode: Final = msgspec.json.Decoder(AuditEvent).decode
 
 
 class SqlAuditLog(AuditLog):
     def __init__(self, sql: SqlConnection) -> None:
         self._sql = sql
 
-    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+    async def write(self, events: Mapping[str, AuditEvent]) -> None:
         rows = [
             (id, *map(_to_indexable, (event.by, event.action, event.kind, event.name, event.origin)), _encode(event))
-            for id, event in acts.items()
+            for id, event in events.items()
         ]
         await self._sql.upsert("act", _AUDIT_COLUMNS, ("id",), rows)
 
-    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+    async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
         conditions, parameters = ["id >= :since"], dict[str, Any](since=query.since, limit=limit)
         if query.before:
             conditions.append("id < :before")
@@ -153,7 +153,7 @@ class SqlAuditLog(AuditLog):
             conditions.append(f"name IN ({', '.join(f':{name}' for name in names)})")
             parameters |= names
         if query.allowed is not None:
-            conditions.append(f"action {'<>' if query.allowed else '='} '{Action.REFUSED}'")
+            conditions.append(f"action {'<>' if query.allowed else '='} '{AuditAction.REFUSED}'")
         rows = await self._sql.fetch(
             f"SELECT id, record FROM act WHERE {' AND '.join(conditions)} ORDER BY id DESC LIMIT :limit", **parameters
         )
@@ -181,18 +181,20 @@ def column_text(value: str | bytes) -> str:
 
 Statement = tuple[str, Parameters]
 
-POSITION = "grp, attempt, node, job"
+POSITION_SQL = "grp, attempt, node, job"
 _ORDER_SQL = "ORDER BY grp DESC, attempt DESC, node, job"
 
 
-def page_statements(sql: SqlConnection, query: Query, after: Position | None, columns: str) -> Iterator[Statement]:
+def page_statements(
+    sql: SqlConnection, query: ExecutionQuery, after: PagePosition | None, columns: str
+) -> Iterator[Statement]:
     """Yield statements whose rows, one statement after the other, are the executions after a position in the query's
     order. The caller must add the parameter `:limit`.
 
     The order mixes directions, so the rows after a position are not one range of an index. They are a sequence of
     ranges that share fewer and fewer leading columns with the position, and each gets its own statement.
     """
-    since, until = bounds(query)
+    since, until = group_bounds(query)
     if after is not None and since <= after.group <= until:
         same = {"grp": after.group, "attempt": after.attempt}
         node = {"after_node": after.node}
@@ -209,15 +211,15 @@ def page_statements(sql: SqlConnection, query: Query, after: Position | None, co
         yield _range_statement(sql, query, columns, "grp BETWEEN :since AND :until", {"since": since, "until": until})
 
 
-def count_statement(sql: SqlConnection, query: Query) -> Statement:
+def count_statement(sql: SqlConnection, query: ExecutionQuery) -> Statement:
     """Return the statement that counts the matching executions, in an index that holds no records."""
     conditions, parameters = _job_and_node_conditions(sql, query)
-    index = sql.hint(_choose_index(parts_of(query)[0]) or "by_job_state")
+    index = sql.hint(_choose_index(split_by_job(query)[0]) or "by_job_state")
     states = query.states
     ranged = query.group is not None or query.since is not None or query.until is not None
     if ranged:
         conditions.append("grp BETWEEN :since AND :until")
-        parameters["since"], parameters["until"] = bounds(query)
+        parameters["since"], parameters["until"] = group_bounds(query)
     if states is None and (ranged or query.jobs is not None):
         states = frozenset(State)  # in the index, the state comes before the group
     if states is not None:
@@ -227,7 +229,9 @@ def count_statement(sql: SqlConnection, query: Query) -> Statement:
     return f"SELECT count(*) FROM execution{index} WHERE {' AND '.join(conditions)}", parameters
 
 
-def _job_and_node_conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list[str], Parameters]:
+def _job_and_node_conditions(
+    sql: SqlConnection, query: ExecutionQuery, number: int = 0
+) -> tuple[list[str], Parameters]:
     """Return the conditions on the job and the node. `number` makes the job's parameter unique within a union."""
     conditions: list[str] = []
     parameters: Parameters = {}
@@ -248,7 +252,7 @@ def in_states(states: Collection[State]) -> str:
     return "state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")"
 
 
-def _choose_index(query: Query) -> str | None:
+def _choose_index(query: ExecutionQuery) -> str | None:
     """Return the index to use; None for the primary key. Without statistics, planners prefer the primary key's range to
     an index with more equalities."""
     if query.node is not None:
@@ -256,18 +260,20 @@ def _choose_index(query: Query) -> str | None:
     if query.job is None:
         return "by_state"
     # Records of skipped and missed fires are few, because they are merged. Leaving only them out needs no state index.
-    matches_most_rows = query.states is None or query.states.issuperset(ENDED)
+    matches_most_rows = query.states is None or query.states.issuperset(ENDED_STATES)
     return None if matches_most_rows else "by_job_state"
 
 
-def _range_statement(sql: SqlConnection, query: Query, columns: str, range_: str, parameters: Parameters) -> Statement:
+def _range_statement(
+    sql: SqlConnection, query: ExecutionQuery, columns: str, range_: str, parameters: Parameters
+) -> Statement:
     """Return the statement that lists the matching executions in one range.
 
     Every index except the primary key has the state before the columns of the order, so each state is a range of its
     own. SQLite merges these ranges without sorting and stops at the limit. Other databases limit each range."""
     selects: list[str] = []
     values = dict(parameters)
-    for number, part in enumerate(parts_of(query)):
+    for number, part in enumerate(split_by_job(query)):
         common_conditions, named = _job_and_node_conditions(sql, part, number)
         values |= named
         index = _choose_index(part)
@@ -288,7 +294,7 @@ Span = tuple[int, int]
 """The first and last group of consecutive runs."""
 
 
-def words_of(outputs: Iterable[bytes]) -> bytes:
+def extract_words(outputs: Iterable[bytes]) -> bytes:
     """Return each word of some outputs once, between spaces. Words are what whitespace separates."""
     return b" %b " % b" ".join(set(b" ".join(outputs).split()))
 

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
-from dkronpy.storage.history.contract import DayCount, Position
-from dkronpy.storage.history.rules import ENDED, IDLE, bounds, ended, newest_first
+from dkronpy.storage.history.contract import DayCount, PagePosition
+from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, newest_first
 from dkronpy.storage.history.sql.statements import (
-    POSITION,
+    POSITION_SQL,
     Columns,
     SqlAuditLog,
     column_text,
@@ -22,26 +23,26 @@ from dkronpy.storage.history.sql.statements import (
     in_states,
     page_statements,
 )
-from dkronpy.storage.history.tables import DayChange, Extent, Key, Piece, Tables
+from dkronpy.storage.history.tables import DayChange, Extent, Piece, Tables
 from dkronpy.storage.history.text import Needle
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from dkronpy.storage.history.contract import Query
+    from dkronpy.storage.history.contract import ExecutionQuery
     from dkronpy.storage.history.sql.statements import Parameters, Rows, Span, SqlConnection
 
-KEY: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
-EXECUTION: Final[Columns] = {**KEY, "state": str, "ended": int, "size": int, "record": bytes}
-EXTERNAL_RUN: Final[Columns] = {**KEY, "id": str}
+KEY_COLUMNS: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
+EXECUTION_COLUMNS: Final[Columns] = {**KEY_COLUMNS, "state": str, "ended": int, "size": int, "record": bytes}
+EXTERNAL_RUN_COLUMNS: Final[Columns] = {**KEY_COLUMNS, "id": str}
 """This table has the ids that external runs have in the system that ran them. Other runs have no row."""
-OUTPUT: Final[Columns] = {**KEY, "start": int, "data": bytes}
+OUTPUT_COLUMNS: Final[Columns] = {**KEY_COLUMNS, "start": int, "data": bytes}
 _DAY_COLUMNS: Final[Columns] = {"date": str, "success": int, "failed": int}
 _JOB_COLUMNS: Final[Columns] = {"job": str, "folded": int}
 _STATISTICS_COLUMNS: Final[Columns] = {"job": str, "record": bytes}
 
-_KEY_LIST_SQL: Final = ", ".join(KEY)
-_IS_KEY_SQL: Final = " AND ".join(f"{column} = :{column}" for column in KEY)
+_KEY_LIST_SQL: Final = ", ".join(KEY_COLUMNS)
+_IS_KEY_SQL: Final = " AND ".join(f"{column} = :{column}" for column in KEY_COLUMNS)
 _MAX_SCANNED_EXECUTIONS: Final = 2000
 """The number of executions whose output one call of a text search scans."""
 _MAX_SCANNED_SPANS: Final = 100
@@ -52,12 +53,12 @@ _MAX_SEARCHED_PIECE_BYTES: Final = 32_768
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(Execution).decode
 _encode_statistics: Final = msgspec.msgpack.Encoder().encode
-_decode_statistics: Final = msgspec.msgpack.Decoder(JobFigures).decode
+_decode_statistics: Final = msgspec.msgpack.Decoder(JobStatistics).decode
 
 
 def same_key(table: str, other: str = "wanted") -> str:
     """Return the condition that two tables have the same key."""
-    return " AND ".join(f"{table}.{column} = {other}.{column}" for column in KEY)
+    return " AND ".join(f"{table}.{column} = {other}.{column}" for column in KEY_COLUMNS)
 
 
 _LAST_START_SQL: Final = f"(SELECT max(last.start) FROM output AS last WHERE {same_key('last')})"
@@ -75,28 +76,28 @@ _TAIL_START_SQL: Final = (
 class SqlTables(Tables):
     def __init__(self, sql: SqlConnection) -> None:
         self._sql = sql
-        self.acts = SqlAuditLog(sql)
+        self.audit_log = SqlAuditLog(sql)
 
     async def _look_up(
         self, columns: str, table: str, row_columns: Columns, rows: Collection[Sequence[Any]], where: str = ""
     ) -> Rows:
         """Select `columns` from the rows of `table` whose key matches one of `rows`. `row_columns` describes `rows`.
         Its columns that are not part of the key are only there for use in `where`."""
-        source, parameters = self._sql.wanted(row_columns, list(rows))
-        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in row_columns if column in KEY)
+        source, parameters = self._sql.inline_table(row_columns, list(rows))
+        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in row_columns if column in KEY_COLUMNS)
         return await self._sql.fetch(
             f"SELECT {columns} FROM {source} {self._sql.join} {table} ON {same}{where}", **parameters
         )
 
     # ---- executions
 
-    async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
+    async def get_executions(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution]:
         if not keys:
             return {}
-        executions = [_decode(row[0]) for row in await self._look_up("record", "execution", KEY, keys)]
+        executions = [_decode(row[0]) for row in await self._look_up("record", "execution", KEY_COLUMNS, keys)]
         return {execution.key: execution for execution in executions}
 
-    async def find(self, external_id: str) -> list[Execution]:
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
         if "\0" in external_id:  # some databases reject it
             return []
         rows = await self._sql.fetch(
@@ -116,27 +117,27 @@ class SqlTables(Tables):
             rows = [(date, added[date, 0], added[date, 1]) for date in dates]
             await self._sql.upsert("day", _DAY_COLUMNS, ("date",), rows, add=True)
         if executions:
-            await self._sql.upsert("execution", EXECUTION, tuple(KEY), execution_rows(executions))
+            await self._sql.upsert("execution", EXECUTION_COLUMNS, tuple(KEY_COLUMNS), execution_rows(executions))
             await self._put_external(executions)
 
     async def _put_external(self, executions: Iterable[Execution]) -> None:
         rows = [(*execution.key, execution.reported) for execution in executions if execution.reported]
         if rows:
-            await self._sql.upsert("external_run", EXTERNAL_RUN, tuple(KEY), rows)
+            await self._sql.upsert("external_run", EXTERNAL_RUN_COLUMNS, tuple(KEY_COLUMNS), rows)
 
-    async def remove(self, keys: Sequence[Key]) -> None:
+    async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         if keys:
-            await self._sql.delete("output", KEY, keys)
-            await self._sql.delete("execution", KEY, keys)
-            columns = ", ".join(f"external_run.{column}" for column in KEY)
-            if external := await self._look_up(columns, "external_run", KEY, keys):
-                await self._sql.delete("external_run", KEY, [_key_from_row(row) for row in external])
+            await self._sql.delete("output", KEY_COLUMNS, keys)
+            await self._sql.delete("execution", KEY_COLUMNS, keys)
+            columns = ", ".join(f"external_run.{column}" for column in KEY_COLUMNS)
+            if external := await self._look_up(columns, "external_run", KEY_COLUMNS, keys):
+                await self._sql.delete("external_run", KEY_COLUMNS, [_key_from_row(row) for row in external])
 
-    async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
+    async def read_page(self, query: ExecutionQuery, after: PagePosition | None, limit: int) -> list[Execution]:
         page: list[Execution] = []
         if _matches_nothing(query):
             return page
-        columns = f"{POSITION}, record" if query.jobs is None else POSITION
+        columns = f"{POSITION_SQL}, record" if query.jobs is None else POSITION_SQL
         for statement, parameters in page_statements(self._sql, query, after, columns):
             if query.jobs is not None:
                 # Many executions of other jobs may lie in between, so pick keys from an index before reading records.
@@ -147,25 +148,25 @@ class SqlTables(Tables):
                 page += [_decode(row[-1]) for row in rows]
         return page if query.jobs is None else sorted(page, key=newest_first)  # the join loses the order
 
-    async def suspects(
-        self, query: Query, text: Needle, after: Position | None
-    ) -> tuple[list[Execution], Position | None]:
+    async def find_text_candidates(
+        self, query: ExecutionQuery, text: Needle, after: PagePosition | None
+    ) -> tuple[list[Execution], PagePosition | None]:
         """Let the database search the outputs that are one small piece, as most are. Longer outputs are always
         candidates, because only the caller can join their pieces."""
         candidates: list[Execution] = []
         if _matches_nothing(query):
             return candidates, None
-        since, until = bounds(query)
+        since, until = group_bounds(query)
         spans, rest = [(since, until)], None
         if after is not None:  # most searches end among the first executions, without the index
             until = min(until, after.group)
-            spans, rest = await self.spans(text, since, until)
+            spans, rest = await self.candidate_spans(text, since, until)
         examined = 0
         for number, (first, last) in enumerate(spans):
             if number == _MAX_SCANNED_SPANS:
                 return candidates, await self._position_before_next(query, last)
             part = msgspec.structs.replace(query, group=None, since=first, until=last)
-            for page, parameters in page_statements(self._sql, part, after, POSITION):
+            for page, parameters in page_statements(self._sql, part, after, POSITION_SQL):
                 more, count, position = await self._scan_page(
                     page, parameters, text, _MAX_SCANNED_EXECUTIONS - examined
                 )
@@ -175,20 +176,20 @@ class SqlTables(Tables):
                     return candidates, position
         return candidates, None if rest is None else await self._position_before_next(query, rest)
 
-    async def _position_before_next(self, query: Query, until: int) -> Position | None:
+    async def _position_before_next(self, query: ExecutionQuery, until: int) -> PagePosition | None:
         """Return the position just before the next matching execution in a group <= `until`, or None if there is none.
         A cursor with `until` itself would reveal when a job outside the query has run."""
-        page = await self.page(query, _position_after_group(until + 1), 1)
+        page = await self.read_page(query, _position_after_group(until + 1), 1)
         return _position_after_group(page[0].group + 1) if page else None
 
-    async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
+    async def candidate_spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
         """Return the spans of groups in [since, until] whose output may contain `text`, newest first. If only a part of
         the range was examined, also return the group at which to continue downwards."""
         return [(since, until)], None
 
     async def _scan_page(
         self, page: str, parameters: Parameters, text: Needle, limit: int
-    ) -> tuple[list[Execution], int, Position | None]:
+    ) -> tuple[list[Execution], int, PagePosition | None]:
         """Search the executions that the statement `page` lists. Return the candidates for `text`, the number of
         scanned executions and the position of the last scanned execution."""
         contains = self._sql.contains_any_case if text.any_case else self._sql.contains
@@ -199,19 +200,19 @@ class SqlTables(Tables):
             f"FROM seen {self._sql.join} execution ON {same_key('execution', 'seen')} WHERE "
             f"(SELECT max(CASE WHEN {may_match} THEN 1 ELSE 0 END) FROM output "
             f"WHERE {same_key('output', 'seen')}) = 1 "
-            f"UNION ALL SELECT (SELECT count(*) FROM seen), {POSITION}, NULL FROM "
+            f"UNION ALL SELECT (SELECT count(*) FROM seen), {POSITION_SQL}, NULL FROM "
             "(SELECT * FROM seen ORDER BY grp, attempt, node DESC, job DESC LIMIT 1) AS ending",
             **parameters,
             limit=limit,
-            text=self._sql.searchable(text),
+            text=self._sql.searchable_part(text),
         )
         candidates = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
         for count, group, attempt, node, job, _ in rows:
             if count:
-                return candidates, count, Position(group, attempt, column_text(node), column_text(job))
+                return candidates, count, PagePosition(group, attempt, column_text(node), column_text(job))
         return candidates, 0, None
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         if _matches_nothing(query):
             return 0
         statement, parameters = count_statement(self._sql, query)
@@ -241,61 +242,61 @@ class SqlTables(Tables):
 
     # ---- output
 
-    async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
+    async def last_extents(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Extent]:
         columns = "output.job, output.grp, output.attempt, output.node, start, length(data)"
-        rows = await self._look_up(columns, "output", KEY, keys, f" AND output.start = {_LAST_START_SQL}")
+        rows = await self._look_up(columns, "output", KEY_COLUMNS, keys, f" AND output.start = {_LAST_START_SQL}")
         return {_key_from_row(row): Extent(row[4], row[5]) for row in rows}
 
-    async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
+    async def extents(self, key: ExecutionKey, begin: int, end: int) -> list[Extent]:
         rows = await self._sql.fetch(
             f"SELECT start, length(data) {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
         )
         return [Extent(*row) for row in rows]
 
-    async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
+    async def pieces(self, key: ExecutionKey, begin: int, end: int) -> list[Piece]:
         rows = await self._sql.fetch(
             f"SELECT start, data {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
         )
         return [(start, bytes(data)) for start, data in rows]
 
-    async def next_start(self, key: Key, offset: int) -> int:
+    async def next_start(self, key: ExecutionKey, offset: int) -> int:
         statement = f"SELECT min(start) FROM output WHERE {_IS_KEY_SQL} AND start > :start"
         return (await self._sql.fetch(statement, **_key_parameters(key), start=offset))[0][0]
 
-    async def append(self, key: Key, start: int, data: bytes) -> None:
+    async def append(self, key: ExecutionKey, start: int, data: bytes) -> None:
         statement = f"UPDATE output SET data = {self._sql.appended} WHERE {_IS_KEY_SQL} AND start = :start"
         await self._sql.fetch(statement, **_key_parameters(key), start=start, data=data)
 
-    async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None:
-        await self._sql.upsert("output", OUTPUT, (*KEY, "start"), piece_rows(pieces))
+    async def insert_pieces(self, pieces: Sequence[tuple[ExecutionKey, int, bytes]]) -> None:
+        await self._sql.upsert("output", OUTPUT_COLUMNS, (*KEY_COLUMNS, "start"), piece_rows(pieces))
 
-    async def trim(self, key: Key, kept_from: int) -> None:
+    async def trim(self, key: ExecutionKey, kept_from: int) -> None:
         statement = f"DELETE FROM output WHERE {_IS_KEY_SQL} AND start < :kept AND start + length(data) <= :kept"
         await self._sql.fetch(statement, **_key_parameters(key), kept=kept_from)
 
-    async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
+    async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         columns = "output.job, output.grp, output.attempt, output.node, start, data"
-        sizes = {key: extent.end for key, extent in (await self.last_pieces(lengths)).items()}
+        sizes = {key: extent.end for key, extent in (await self.last_extents(lengths)).items()}
         if not sizes:
             return {}
         wanted = [(*key, size - lengths[key]) for key, size in sizes.items()]
         rows = await self._look_up(
-            columns, "output", {**KEY, "begin_at": int}, wanted, f" WHERE start >= {_TAIL_START_SQL}"
+            columns, "output", {**KEY_COLUMNS, "begin_at": int}, wanted, f" WHERE start >= {_TAIL_START_SQL}"
         )
-        return {key: (sizes[key], pieces) for key, pieces in by_output(rows).items()}
+        return {key: (sizes[key], pieces) for key, pieces in group_by_output(rows).items()}
 
     # ---- counters, merge limits and statistics
 
-    async def days(self, first: str, last: str) -> list[DayCount]:
+    async def daily_counts(self, first: str, last: str) -> list[DayCount]:
         statement = "SELECT date, success, failed FROM day WHERE date BETWEEN :first AND :last"
         rows = await self._sql.fetch(statement, first=first, last=last)
         return [DayCount(column_text(date), success, failed) for date, success, failed in rows]
 
-    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+    async def count_ended(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
         in_jobs, names = self._sql.one_of("job", jobs)
         rows = await self._sql.fetch(
             f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')} WHERE {in_jobs} "
-            f"AND {in_states(ENDED)} AND ended BETWEEN :since AND :until GROUP BY ended - ended % {DAY}, state",
+            f"AND {in_states(ENDED_STATES)} AND ended BETWEEN :since AND :until GROUP BY ended - ended % {DAY}, state",
             **names,
             since=since,
             until=until,
@@ -315,20 +316,23 @@ class SqlTables(Tables):
                 "DELETE FROM job WHERE job = :job AND NOT EXISTS (SELECT 1 FROM execution WHERE job = :job)", job=job
             )
 
-    async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> list[JobStatistics]:
         rows = await self._look_up("record", "figures", {"job": str}, [(job,) for job in jobs])
         return [_decode_statistics(row[0]) for row in rows]
 
-    async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
+    async def list_statistics(self, after: str, limit: int) -> list[JobStatistics]:
         statement = "SELECT record FROM figures WHERE job > :after ORDER BY job LIMIT :limit"
         return [_decode_statistics(row[0]) for row in await self._sql.fetch(statement, after=after, limit=limit)]
 
-    async def put_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def put_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         await self._sql.upsert(
-            "figures", _STATISTICS_COLUMNS, ("job",), [(record.job, _encode_statistics(record)) for record in figures]
+            "figures",
+            _STATISTICS_COLUMNS,
+            ("job",),
+            [(record.job, _encode_statistics(record)) for record in statistics],
         )
 
-    async def remove_figures(self, job: str) -> None:
+    async def remove_statistics(self, job: str) -> None:
         await self._sql.delete("figures", {"job": str}, [(job,)])
 
     # ---- retention
@@ -346,7 +350,9 @@ class SqlTables(Tables):
         )
         return rows[0][0] if rows else None
 
-    async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
+    async def oldest_keys(
+        self, job: str, states: Collection[State] | None, until: int, limit: int
+    ) -> list[ExecutionKey]:
         oldest = "grp <= :until ORDER BY grp LIMIT :limit"
         if states is None:
             statement = f"SELECT {_KEY_LIST_SQL} FROM execution WHERE job = :job AND {oldest}"
@@ -355,7 +361,9 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, job=job, until=until, limit=limit)
         return sorted(map(_key_from_row, rows), key=lambda key: key[1])[:limit]
 
-    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+    async def keys_ended_before(
+        self, job: str, states: Collection[State], before: TimeNs, limit: int
+    ) -> list[ExecutionKey]:
         statement = self._keys_by_state_sql("by_age", states, "ended < :before ORDER BY ended LIMIT :limit")
         rows = await self._sql.fetch(statement, job=job, before=before, limit=limit)
         return [_key_from_row(row) for row in rows[:limit]]
@@ -373,7 +381,7 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, job=job)
         return min((row[0] for row in rows if row[0] is not None), default=None)
 
-    async def over_size(self, job: str, size: int, limit: int) -> int | None:
+    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         rows = await self._sql.fetch(
             "SELECT max(grp) FROM (SELECT grp, total, max(grp) OVER () AS newest FROM "
             "(SELECT grp, sum(CASE WHEN size < :most THEN size ELSE :most END) OVER (ORDER BY grp DESC) AS total "
@@ -387,36 +395,36 @@ class SqlTables(Tables):
 
     async def unmerged_groups(self, job: str, above: int) -> list[int]:
         select = f"SELECT grp FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND grp > :above"
-        statement = " UNION ALL ".join(f"{select} AND state = '{state}'" for state in IDLE)
+        statement = " UNION ALL ".join(f"{select} AND state = '{state}'" for state in NOT_RUN_STATES)
         return sorted({row[0] for row in await self._sql.fetch(statement, job=job, above=above)})
 
 
 def execution_rows(executions: Iterable[Execution]) -> list[tuple[Any, ...]]:
     """Return the rows of the table `execution`."""
-    return [(*e.key, e.state.value, ended(e), e.output_size, _encode(e)) for e in executions]
+    return [(*e.key, e.state.value, end_time(e), e.output_size, _encode(e)) for e in executions]
 
 
-def piece_rows(pieces: Iterable[tuple[Key, int, bytes]]) -> list[tuple[Any, ...]]:
+def piece_rows(pieces: Iterable[tuple[ExecutionKey, int, bytes]]) -> list[tuple[Any, ...]]:
     """Return the rows of the table `output`."""
     return [(*key, start, data) for key, start, data in pieces]
 
 
-def _position_after_group(group: int) -> Position:
+def _position_after_group(group: int) -> PagePosition:
     """Return the position after all executions in `group`."""
-    return Position(group, -1, "", "")
+    return PagePosition(group, -1, "", "")
 
 
-def _key_parameters(key: Key) -> Parameters:
-    return dict(zip(KEY, key, strict=True))
+def _key_parameters(key: ExecutionKey) -> Parameters:
+    return dict(zip(KEY_COLUMNS, key, strict=True))
 
 
-def _key_from_row(row: Sequence[Any]) -> Key:
+def _key_from_row(row: Sequence[Any]) -> ExecutionKey:
     return column_text(row[0]), row[1], row[2], column_text(row[3])
 
 
-def by_output(rows: Rows) -> dict[Key, list[Piece]]:
+def group_by_output(rows: Rows) -> dict[ExecutionKey, list[Piece]]:
     """Group pieces by output, in order."""
-    found: dict[Key, list[Piece]] = {}
+    found: dict[ExecutionKey, list[Piece]] = {}
     for row in rows:
         found.setdefault(_key_from_row(row), []).append((row[4], bytes(row[5])))
     for pieces in found.values():
@@ -424,7 +432,7 @@ def by_output(rows: Rows) -> dict[Key, list[Piece]]:
     return found
 
 
-def _matches_nothing(query: Query) -> bool:
+def _matches_nothing(query: ExecutionQuery) -> bool:
     """Return whether nothing can match. Some databases reject a NUL in a text, even in a condition."""
     impossible = frozenset() in (query.states, query.jobs)
     return impossible or "\0" in f"{query.job}{query.node}"

@@ -18,8 +18,14 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgspec
 
-from dkronpy.storage.history.contract import HistoryDamaged, HistoryError, HistoryFull
-from dkronpy.storage.history.sqlite.schema import ADDED, APPLICATION_ID, EMPTY_INDEX, MIGRATIONS, UNKNOWN_WRITER
+from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryFullError
+from dkronpy.storage.history.sqlite.schema import (
+    APPLICATION_ID,
+    HAS_OLD_WRITER_SQL,
+    INVALIDATE_INDEX_SQL,
+    MIGRATIONS,
+    UNVERSIONED_OBJECTS,
+)
 from dkronpy.storage.history.text import contains_any_case
 
 if TYPE_CHECKING:
@@ -62,7 +68,7 @@ class FrozenFile(Generic[T]):
     read: Callable[[int, int], Awaitable[bytes]]
 
 
-class Database:
+class SqliteDatabase:
     """The database in the file `path`, in WAL mode. The file is created if needed, for its owner alone.
 
     All waiting writes go into one transaction and share one flush to the disk. They return once it is durable. Reads
@@ -119,10 +125,12 @@ class Database:
         except OSError as error:
             raise _history_error(self._path, error) from error
         if moved:
-            raise HistoryDamaged(f"the history {self._path} was deleted or replaced while in use", "restart the agent")
+            raise HistoryDamagedError(
+                f"the history {self._path} was deleted or replaced while in use", "restart the agent"
+            )
 
     @asynccontextmanager
-    async def frozen(self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
+    async def freeze(self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
         """Keep the main file complete and unchanged, so that it can be copied. Writes continue into the write-ahead
         log. `query` reads from the frozen database. Raises HistoryError, also if the file is already frozen."""
         self._check_open()
@@ -259,7 +267,7 @@ def inspect(path: Path, query: Callable[[sqlite3.Connection], T], *, every_page:
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as connection:
             if every_page and connection.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
-                raise HistoryDamaged(f"the history {path} has damaged pages", "restore a copy")
+                raise HistoryDamagedError(f"the history {path} has damaged pages", "restore a copy")
             return query(connection)
     except sqlite3.Error as error:
         raise _history_error(path, error) from error
@@ -313,10 +321,10 @@ def _migrate(connection: sqlite3.Connection, path: Path) -> None:
         set_version = f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {number};"
         connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
     stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
-    if missing := [script for name, script in ADDED.items() if name not in stored]:
+    if missing := [script for name, script in UNVERSIONED_OBJECTS.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
-    if connection.execute(UNKNOWN_WRITER).fetchone():
-        connection.executescript(f"BEGIN IMMEDIATE; {EMPTY_INDEX} COMMIT;")
+    if connection.execute(HAS_OLD_WRITER_SQL).fetchone():
+        connection.executescript(f"BEGIN IMMEDIATE; {INVALIDATE_INDEX_SQL} COMMIT;")
 
 
 def _history_error(path: Path, error: Exception) -> Exception:
@@ -328,13 +336,13 @@ def _history_error(path: Path, error: Exception) -> Exception:
                 f"can't open the history {path}: {error.strerror}; the agent's user must be able to write this file"
             )
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _DISK_FULL_CODES:
-            translated = HistoryFull(f"{message}; free some space on its disk")
+            translated = HistoryFullError(f"{message}; free some space on its disk")
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _CORRUPTION_CODES:
-            translated = HistoryDamaged(message, "restore a copy, or move the file away to start a new history")
+            translated = HistoryDamagedError(message, "restore a copy, or move the file away to start a new history")
         case sqlite3.Error():
             translated = HistoryError(message)
         case msgspec.MsgspecError():
-            translated = HistoryDamaged(f"{message}; a record is damaged", "restore a copy")
+            translated = HistoryDamagedError(f"{message}; a record is damaged", "restore a copy")
         case _:
             return error
     translated.__cause__ = error

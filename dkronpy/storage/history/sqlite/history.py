@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from dkronpy.storage.history.contract import OutputLimit, everything
+from dkronpy.storage.history.contract import OutputLimit, keep_whole_output
 from dkronpy.storage.history.database import DatabaseHistory
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
-from dkronpy.storage.history.sqlite.database import Database
-from dkronpy.storage.history.sqlite.schema import KNOWN_WRITER
+from dkronpy.storage.history.sqlite.database import SqliteDatabase
+from dkronpy.storage.history.sqlite.schema import CLEAR_OLD_WRITER_SQL
 from dkronpy.storage.history.text import Needle
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class SqliteConnection(RowByRowConnection):
     def hint(self, index: str | None) -> str:
         return " NOT INDEXED" if index is None else f" INDEXED BY {index}"
 
-    def searchable(self, text: Needle) -> bytes:
+    def searchable_part(self, text: Needle) -> bytes:
         return text.data
 
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
@@ -52,7 +52,7 @@ class SqliteConnection(RowByRowConnection):
     async def execute_many(self, statement: str, rows: Rows) -> None:
         self._connection.executemany(statement, rows)
 
-    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+    def inline_table(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         # One parameter keeps the statement the same for any number of rows.
         values = ", ".join(f"json_extract(value, '$[{n}]') AS {column}" for n, column in enumerate(columns))
         return f"(SELECT {values} FROM json_each(:rows)) AS wanted", {"rows": msgspec.json.encode(rows).decode()}
@@ -65,14 +65,14 @@ class SqliteConnection(RowByRowConnection):
 class SqliteTables(IndexedTables):
     """Invalidates blocks of the text search index itself, because a trigger for each execution would be slow."""
 
-    in_words = "contains(data, :text)"
+    words_contain = "contains(data, :text)"
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         await super().put(executions, days)
-        await self.empty_blocks({execution.group for execution in executions})
+        await self.invalidate_blocks({execution.group for execution in executions})
         if days:
             # A trigger has just flagged this write as coming from an older release (see `sqlite/schema.py`).
-            await self._sql.fetch(KNOWN_WRITER)
+            await self._sql.fetch(CLEAR_OLD_WRITER_SQL)
 
 
 # ---- The history of a single server: an SQLite database beside the embedded store.
@@ -81,9 +81,9 @@ class SqliteTables(IndexedTables):
 class SqliteHistory(DatabaseHistory):
     """A history in the file `path`, which is created if needed."""
 
-    def __init__(self, path: Path, *, output_limit: OutputLimit = everything) -> None:
+    def __init__(self, path: Path, *, output_limit: OutputLimit = keep_whole_output) -> None:
         super().__init__(output_limit)
-        self._database = Database(path)
+        self._database = SqliteDatabase(path)
 
     async def open(self) -> None:
         await self._database.open()
@@ -98,7 +98,7 @@ class SqliteHistory(DatabaseHistory):
     async def _write(self, work: Work[T]) -> T:
         return await self._database.write(on_connection(work))
 
-    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+    async def _submit_write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._write(lambda tables: self._record(tables, executions, chunks))
 
 

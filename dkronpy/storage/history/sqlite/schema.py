@@ -18,7 +18,7 @@ def _time_sql(ns: str) -> str:
     return f"strftime('%Y-%m-%d %H:%M:%f', {ns} / 1e9, 'unixepoch')"
 
 
-RUNS: Final = f"""
+RUNS_VIEW_SQL: Final = f"""
 CREATE VIEW runs AS SELECT
     job,
     grp || '-' || attempt || CASE node WHEN '' THEN '' ELSE '-' || node END AS id,
@@ -59,7 +59,7 @@ def _invalidation_trigger(name: str, change: str) -> str:
 # A trigger on `execution` would make recording a third slower, so `SqliteTables` itself invalidates the index for new
 # executions. Older releases don't. To detect them, triggers on the table `day`, which each result changes, set the flag
 # in `unknown_writer`, and only newer releases clear it again.
-WORDS: Final = f"""
+TEXT_INDEX_SQL: Final = f"""
     CREATE TABLE output_words (upto INTEGER PRIMARY KEY, data BLOB);
     CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
     {_invalidation_trigger("late_output", "INSERT ON output")}
@@ -69,11 +69,11 @@ WORDS: Final = f"""
     CREATE TRIGGER first_of_day AFTER INSERT ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
     CREATE TRIGGER later_of_day AFTER UPDATE ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
 """
-KNOWN_WRITER: Final = "UPDATE unknown_writer SET wrote = 0"
+CLEAR_OLD_WRITER_SQL: Final = "UPDATE unknown_writer SET wrote = 0"
 """This statement ends each write that changes the table `day`."""
-UNKNOWN_WRITER: Final = "SELECT 1 FROM unknown_writer WHERE wrote = 1"
+HAS_OLD_WRITER_SQL: Final = "SELECT 1 FROM unknown_writer WHERE wrote = 1"
 """This query returns a row if an older release has written to the history. The index must then be invalidated."""
-EMPTY_INDEX: Final = f"UPDATE output_words SET data = NULL; {KNOWN_WRITER};"
+INVALIDATE_INDEX_SQL: Final = f"UPDATE output_words SET data = NULL; {CLEAR_OLD_WRITER_SQL};"
 
 
 # ---- The tables of a history in SQLite.
@@ -149,7 +149,7 @@ MIGRATIONS = (
 )
 """Script n updates the schema from version n to n + 1. The file's `user_version` is its version."""
 
-ADDED = {
+UNVERSIONED_OBJECTS = {
     "external_run": """
     CREATE TABLE external_run (
         job TEXT NOT NULL,
@@ -175,8 +175,8 @@ ADDED = {
     CREATE INDEX act_by_who ON act (who, id);
     CREATE INDEX act_by_action ON act (action, id);
     """,
-    "output_words": WORDS,
-    "runs": RUNS,
+    "output_words": TEXT_INDEX_SQL,
+    "runs": RUNS_VIEW_SQL,
 }
 """Tables and views that older releases don't need. They are created whenever they are missing, without a new schema
 version, so that older releases can still open the file."""

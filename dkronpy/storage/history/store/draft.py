@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.rules import outcome
+from dkronpy.storage.history.rules import day_contribution
 from dkronpy.storage.history.store.keys import DayRecord, encode_output, encode_record
 from dkronpy.storage.store.contract import (
-    MAX_BYTES,
-    MAX_PARTS,
-    Conflict,
+    MAX_COMMIT_BYTES,
+    MAX_COMMIT_PARTS,
     Delete,
     Guard,
     Put,
-    Unavailable,
+    StoreConflictError,
+    StoreUnavailableError,
     key_bytes,
     operation_bytes,
 )
@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from dkronpy.core.model.runs.execution import Execution, State
-    from dkronpy.storage.history.output import Stretches
-    from dkronpy.storage.history.store.keys import Change, HistoryKeys
-    from dkronpy.storage.store.contract import Entry, Operation, Store
+    from dkronpy.storage.history.output import OutputSegments
+    from dkronpy.storage.history.store.keys import ExecutionChange, HistoryKeys
+    from dkronpy.storage.store.contract import Operation, Store, StoreEntry
 
 
 _MAX_TOTALS_BYTES = 400
@@ -54,21 +54,21 @@ class CommitDraft:
         """The change in the number of records, by state."""
         self.days: dict[str, DayRecord] = {}
         """The change of the daily counters, by date."""
-        self.changes: list[Change] = []
-        self.outputs: dict[Key, Stretches] = {}
+        self.changes: list[ExecutionChange] = []
+        self.outputs: dict[ExecutionKey, OutputSegments] = {}
         self.merge_limits: dict[str, int] = {}
 
     def change(self, old: Execution | None, new: Execution | None) -> None:
         """Replace the record `old` with `new`, and update the indexes and counters. None means no record."""
-        indexed = self._keys.indexed(new) if new else set[str]()
-        before = self._keys.indexed(old) if old else set[str]()
+        indexed = self._keys.index_keys(new) if new else set[str]()
+        before = self._keys.index_keys(old) if old else set[str]()
         for key in before - indexed:
             self._delete(key)
         if new:
             self._put_record(new, self._keys.record(new.key), encode_record(new), indexed - before)
         elif old:
             self._delete(self._keys.record(old.key))
-            if old.state.ran:
+            if old.state.may_have_run:
                 self._delete(self._keys.output(old.key))
         if old:
             self.totals[old.state] = self.totals.get(old.state, 0) - 1
@@ -79,7 +79,7 @@ class CommitDraft:
     def insert(self, new: Execution, max_parts: int) -> bool:
         """Add a record that is probably new. If its key exists, the commit will fail. Return False, and add nothing, if
         the record may not fit into a commit with `max_parts` guards and operations."""
-        key, record, index_keys = self._keys.record(new.key), encode_record(new), self._keys.indexed(new)
+        key, record, index_keys = self._keys.record(new.key), encode_record(new), self._keys.index_keys(new)
         # The record itself needs two parts: a guard and a put.
         parts = len(self.guards) + len(self.operations) + 2 + len(index_keys)
         size = self.size + 2 * key_bytes(key) + len(record) + sum([key_bytes(index_key) for index_key in index_keys])
@@ -90,24 +90,24 @@ class CommitDraft:
         self.changes.append((None, new))
         return True
 
-    def output(self, key: Key, segments: Stretches, *, absent: bool) -> None:
+    def put_output(self, key: ExecutionKey, segments: OutputSegments, *, must_be_new: bool) -> None:
         """Write an execution's output. With `must_be_new`, the commit fails if the output already exists."""
         name = self._keys.output(key)
-        if absent:
+        if must_be_new:
             self._require_absent(name)
         self._put(name, encode_output(segments))
         self.outputs[key] = segments
 
     def set_merge_limit(self, job: str, group: int) -> None:
         """Set the run id up to which the job's skipped and missed runs are merged. The value -1 deletes that limit."""
-        key = self._keys.merge_limits + job
+        key = self._keys.merge_limits_prefix + job
         if group < 0:
             self._delete(key)
         else:
             self._put(key, b"%d" % group)
         self.merge_limits[job] = group
 
-    def takes(self, other: CommitDraft, max_parts: int) -> bool:
+    def has_room_for(self, other: CommitDraft, max_parts: int) -> bool:
         """Return whether this draft and `other` together fit into one commit."""
         parts = len(self.guards) + len(other.guards - self.guards)
         parts += len(self.operations) + len(other.operations) - len(self._replaced_by(other))
@@ -158,80 +158,80 @@ class CommitDraft:
         self.size += operation_bytes(operation)
 
     def _count_day(self, execution: Execution, sign: int) -> None:
-        if added := outcome(execution):
+        if added := day_contribution(execution):
             date, success, failed = added
             self.days[date] = DayRecord(sign * success, sign * failed).plus(self.days.get(date))
 
     def _fits(self, parts: int, size: int, days: int, max_parts: int) -> bool:
         """Return whether a commit still fits once the fencing guard, the totals and the counters of `days` are
         added."""
-        size += (days + 2) * self._keys.longest_counter + days * _MAX_DAY_BYTES + _MAX_TOTALS_BYTES
-        return parts + days + 2 <= max_parts and size <= MAX_BYTES
+        size += (days + 2) * self._keys.max_counter_key_bytes + days * _MAX_DAY_BYTES + _MAX_TOTALS_BYTES
+        return parts + days + 2 <= max_parts and size <= MAX_COMMIT_BYTES
 
 
-async def not_emptied(store: Store, required_key: str) -> list[Guard]:
+async def guard_against_empty_store(store: Store, required_key: str) -> list[Guard]:
     """Return the guards that keep new keys out of a store that has lost its contents, including `required_key`. There
     are no guards if that key is empty. Raises StoreUnavailableError if the key is already gone."""
     if not required_key:
         return []
     if (found := await store.get(required_key)) is None:
-        raise Unavailable("the store is empty; restore it")
+        raise StoreUnavailableError("the store is empty; restore it")
     return [Guard(required_key, found.revision)]
 
 
 # ---- The statistics of jobs. Each job has one key, whose value is only replaced by newer statistics.
 
-decode_figures: Final = msgspec.msgpack.Decoder(JobFigures).decode
+decode_statistics: Final = msgspec.msgpack.Decoder(JobStatistics).decode
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-async def write_figures(store: Store, prefix: str, statistics: Sequence[JobFigures], required_key: str) -> None:
+async def write_statistics(store: Store, prefix: str, statistics: Sequence[JobStatistics], required_key: str) -> None:
     """Implement `History.write_statistics`, in as many commits as are needed."""
     remaining = deque(statistics)
     while remaining:
-        batch: list[JobFigures] = []
+        batch: list[JobStatistics] = []
         size = len(required_key.encode())
         # Each job needs a guard and a put, and one part is reserved for the guard on `required_key`.
-        while remaining and len(batch) < (MAX_PARTS - 1) // 2:
+        while remaining and len(batch) < (MAX_COMMIT_PARTS - 1) // 2:
             size += len(_encode(remaining[0])) + 2 * len(
                 (prefix + remaining[0].job).encode()
             )  # the key is in a guard and a put
-            if batch and size > MAX_BYTES:
+            if batch and size > MAX_COMMIT_BYTES:
                 break
             batch.append(remaining.popleft())
         await _write_statistics_batch(store, prefix, batch, required_key)
 
 
-async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[JobFigures], required_key: str) -> None:
+async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[JobStatistics], required_key: str) -> None:
     while True:
         stored = await _read_entries(store, prefix, [record.job for record in batch])
         guards: list[Guard] = []
         puts: list[Put] = []
         for record, entry in zip(batch, stored, strict=True):
-            if entry is None or decode_figures(entry.value).figures.age < record.figures.age:
+            if entry is None or decode_statistics(entry.value).figures.version < record.figures.version:
                 guards.append(Guard(prefix + record.job, entry.revision if entry else 0))
                 puts.append(Put(prefix + record.job, _encode(record)))
         if not any(stored):
-            guards += await not_emptied(store, required_key)
-        with suppress(Conflict):  # another server has written meanwhile, so compare again
+            guards += await guard_against_empty_store(store, required_key)
+        with suppress(StoreConflictError):  # another server has written meanwhile, so compare again
             if puts:
                 await store.commit(guards, puts)
             return
 
 
-async def read_figures(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobFigures]:
+async def read_statistics(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobStatistics]:
     stored = await _read_entries(store, prefix, jobs)
-    return {record.job: record for record in (decode_figures(entry.value) for entry in stored if entry)}
+    return {record.job: record for record in (decode_statistics(entry.value) for entry in stored if entry)}
 
 
-async def delete_figures(store: Store, prefix: str, job: str, before: TimeNs) -> None:
+async def delete_statistics(store: Store, prefix: str, job: str, before: TimeNs) -> None:
     """Delete the job's statistics if their counting started before the time `before`."""
     while (entry := await store.get(prefix + job)) is not None:
-        if decode_figures(entry.value).figures.origin >= before:
+        if decode_statistics(entry.value).figures.origin >= before:
             return
-        with suppress(Conflict):
+        with suppress(StoreConflictError):
             await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])
 
 
-async def _read_entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[Entry | None]:
+async def _read_entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[StoreEntry | None]:
     return await store.get_all([prefix + job for job in jobs])

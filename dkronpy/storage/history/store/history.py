@@ -13,52 +13,65 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import (
-    NONE_OWN,
+    NO_OVERRIDES,
     DayCount,
+    ExecutionQuery,
+    ExecutionSlice,
     History,
     HistoryError,
-    HistoryFull,
-    HistoryRejected,
-    Query,
-    Retention,
-    Slice,
+    HistoryFullError,
+    HistoryRejectedError,
+    RetentionPolicy,
     StoredOutput,
     decode_cursor,
 )
-from dkronpy.storage.history.database import AT_ONCE, Turns
-from dkronpy.storage.history.output import last_of, read, with_chunk
-from dkronpy.storage.history.rules import deleted, due, excess, recent_dates
-from dkronpy.storage.history.store.draft import decode_figures, delete_figures, not_emptied, read_figures, write_figures
-from dkronpy.storage.history.store.keys import HistoryKeys, decode_output, encode_output, place
-from dkronpy.storage.history.store.queries import Reader
-from dkronpy.storage.history.store.writer import StoreWriter
-from dkronpy.storage.store.contract import Conflict, Guard, Put, StoreError, StoreFull, TooLarge
+from dkronpy.storage.history.database import MAX_BATCH_RECORDS, HistoryWriteQueue
+from dkronpy.storage.history.output import read_segments, read_segments_tail, with_chunk
+from dkronpy.storage.history.rules import is_deleted_until, next_expiry, recent_dates, select_for_deletion
+from dkronpy.storage.history.store.draft import (
+    decode_statistics,
+    delete_statistics,
+    guard_against_empty_store,
+    read_statistics,
+    write_statistics,
+)
+from dkronpy.storage.history.store.keys import HistoryKeys, decode_output, encode_group, encode_output
+from dkronpy.storage.history.store.queries import StoreHistoryReader
+from dkronpy.storage.history.store.writer import StoreHistoryWriter
+from dkronpy.storage.store.contract import (
+    CommitTooLargeError,
+    Guard,
+    Put,
+    StoreConflictError,
+    StoreError,
+    StoreFullError,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from dkronpy.core.model.runs.execution import Execution, OutputChunk
-    from dkronpy.core.model.runs.figures import JobFigures
+    from dkronpy.core.model.runs.statistics import JobStatistics
     from dkronpy.storage.history.options import HistoryOptions
-    from dkronpy.storage.history.store.keys import JobRecords, Summary
+    from dkronpy.storage.history.store.keys import JobRecords, RetentionSummary
     from dkronpy.storage.store.contract import Store
 
 # ---- Deletes executions that the retention no longer keeps from a key-value store, in small batches.
 
 
-async def delete(writer: StoreWriter, job: str, until: TimeNs) -> int:
+async def delete(writer: StoreHistoryWriter, job: str, until: TimeNs) -> int:
     """Implement `History.delete` for the executions."""
     records = await writer.load(job)
-    to_delete = [record for record in records.oldest_first() if deleted(record, until)]
+    to_delete = [record for record in records.oldest_first() if is_deleted_until(record, until)]
     await writer.change(records.remove(to_delete))
     await _flush_and_summarize(writer, job, records)
     return len(to_delete)
 
 
-async def rewrite(writer: StoreWriter, job: str, records: Mapping[Key, Execution | None]) -> None:
+async def rewrite(writer: StoreHistoryWriter, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
     """Implement `History.rewrite`."""
     stored = await writer.load(job)
     await writer.change([[(old, records[old.key])] for old in stored.oldest_first() if old.key in records])
@@ -66,17 +79,17 @@ async def rewrite(writer: StoreWriter, job: str, records: Mapping[Key, Execution
     writer.summaries[job] = (await writer.load(job)).summary()
 
 
-async def _prune_job(writer: StoreWriter, job: str, policy: Retention, now: TimeNs, budget: int) -> int:
+async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPolicy, now: TimeNs, budget: int) -> int:
     """Delete or merge at most `budget` of the job's executions, and return their number."""
     summary = writer.summaries[job]
     if summary is not None and writer.merge_limit(job) < 0 and not summary.needs_records(policy, now):
         return await _drop_oldest(writer, job, summary, policy.count, budget)
     records = await writer.load(job)
-    to_delete = excess(records.oldest_first(), policy, now=now)[:budget]
+    to_delete = select_for_deletion(records.oldest_first(), policy, now=now)[:budget]
     await writer.change(records.remove(to_delete))
     pruned = len(to_delete)
 
-    unmerged = records.summary().idle
+    unmerged = records.summary().unmerged_groups
     merging = unmerged[: max(len(unmerged) - policy.count, 0)][: budget - pruned]
     if merging:
         records.merge_limit = merging[-1]
@@ -86,25 +99,25 @@ async def _prune_job(writer: StoreWriter, job: str, policy: Retention, now: Time
     pruned += len(merging)
     new_summary = writer.summaries.get(job)
     if pruned < budget and new_summary is not None:
-        new_summary.settle(policy, due(records.oldest_first(), policy))
+        new_summary.mark_pruned(policy, next_expiry(records.oldest_first(), policy))
     return pruned
 
 
-async def _drop_oldest(writer: StoreWriter, job: str, summary: Summary, count: int, budget: int) -> int:
+async def _drop_oldest(writer: StoreHistoryWriter, job: str, summary: RetentionSummary, count: int, budget: int) -> int:
     """Delete a job's oldest runs without reading the runs that stay. Return the number of deleted executions."""
-    groups = summary.ran[: len(summary.ran) - count][:budget]
-    newest_first = await writer.records_after(job, place(groups[-1]))
+    groups = summary.run_groups[: len(summary.run_groups) - count][:budget]
+    newest_first = await writer.records_after(job, encode_group(groups[-1]))
     group_set = set(groups)
-    to_delete = [record for record in reversed(newest_first) if record.state.ran and record.group in group_set]
+    to_delete = [record for record in reversed(newest_first) if record.state.may_have_run and record.group in group_set]
     unfinished_groups = {record.group for record in to_delete[budget:]}
     await writer.change([[(record, None)] for record in to_delete[:budget]])
     await writer.flush()
-    del summary.ran[: len(group_set - unfinished_groups)]
+    del summary.run_groups[: len(group_set - unfinished_groups)]
     writer.summaries[job] = summary
     return len(to_delete[:budget])
 
 
-async def _flush_and_summarize(writer: StoreWriter, job: str, records: JobRecords) -> None:
+async def _flush_and_summarize(writer: StoreHistoryWriter, job: str, records: JobRecords) -> None:
     """Commit the changes, and update the job's summary."""
     if not records and writer.merge_limit(job) >= 0:
         await writer.set_merge_limit(job, -1)
@@ -119,9 +132,9 @@ async def _flush_and_summarize(writer: StoreWriter, job: str, records: JobRecord
 
 T = TypeVar("T")
 
-KEPT = 100
+MAX_RUNS_PER_JOB = 100
 """This limit for each job also applies to its skipped or missed fires. It is low because the store has little room."""
-OUTPUT_LIMIT = 16_384
+MAX_OUTPUT_BYTES = 16_384
 
 _MAX_WRITE_ATTEMPTS = 5
 
@@ -134,20 +147,26 @@ class StoreHistory(History):
     Several servers may read and write (see `StoreHistoryWriter`). A write that does not fit in one commit becomes
     visible in parts."""
 
-    figures_delay = 3600.0
+    statistics_delay_seconds = 3600.0
     """Only a new leader reads the statistics from this backend, and writing them often would fill the store."""
 
     def __init__(
-        self, store: Store, keyspace: str, *, landmark: str = "", kept: int = KEPT, output_limit: int = OUTPUT_LIMIT
+        self,
+        store: Store,
+        keyspace: str,
+        *,
+        required_key: str = "",
+        max_runs: int = MAX_RUNS_PER_JOB,
+        output_limit: int = MAX_OUTPUT_BYTES,
     ) -> None:
         self._store = store
         self._keys = HistoryKeys(keyspace)
-        self._required_key = landmark
-        self._max_runs = self.max_runs = kept
+        self._required_key = required_key
+        self._max_runs = self.max_runs = max_runs
         self._output_limit = self.max_output = output_limit
-        self._reader = Reader(store, self._keys)
-        self._writer: StoreWriter | None = None
-        self._write_queue = Turns(self._record)
+        self._reader = StoreHistoryReader(store, self._keys)
+        self._writer: StoreHistoryWriter | None = None
+        self._write_queue = HistoryWriteQueue(self._record)
 
     def output_limit(self, job: str) -> int:
         return self._output_limit
@@ -175,8 +194,8 @@ class StoreHistory(History):
                     return
                 guards = [Guard(key, stored.revision if stored else 0)]
                 if stored is None:
-                    guards += await not_emptied(self._store, self._required_key)
-                with suppress(Conflict):  # another chunk of the same output has arrived
+                    guards += await guard_against_empty_store(self._store, self._required_key)
+                with suppress(StoreConflictError):  # another chunk of the same output has arrived
                     await self._store.commit(guards, [Put(key, new)])
                     return
 
@@ -184,117 +203,131 @@ class StoreHistory(History):
         with self._direct_access():
             return await self._reader.get((job, group, attempt, node))
 
-    async def find(self, external_id: str) -> list[Execution]:
+    async def find_by_external_id(self, external_id: str) -> list[Execution]:
         with self._direct_access():
             return await self._reader.find(external_id)
 
-    async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
+    async def query(self, query: ExecutionQuery, *, limit: int = 100, cursor: str | None = None) -> ExecutionSlice:
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
         after = None if cursor is None else decode_cursor(cursor)
         with self._direct_access():
             return await self._reader.query(query, limit, after)
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         with self._direct_access():
             return await self._reader.count(query)
 
-    async def output(
+    async def read_output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         key = (job, group, attempt, node)
         with self._direct_access():
             stored = await self._reader.outputs([key])
-        return read(stored[key], offset, limit, self._output_limit)
+        return read_segments(stored[key], offset, limit, self._output_limit)
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+    async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
         with self._direct_access():
             stored = await self._reader.outputs(keys)
-        return {key: last_of(segments, tail, self._output_limit) for key, segments in stored.items()}
+        return {key: read_segments_tail(segments, tail, self._output_limit) for key, segments in stored.items()}
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
         key = (job, group, attempt, node)
         await self._enqueue(lambda writer: writer.replace_output(key, text, size))
 
-    async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
+    async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         dates = recent_dates(days, today)
         with self._direct_access():
             if not dates:
                 return []
-            return await (self._reader.days(dates) if jobs is None else self._reader.days_of(jobs, dates))
+            return await (
+                self._reader.daily_counts(dates) if jobs is None else self._reader.daily_counts_of_jobs(jobs, dates)
+            )
 
     async def delete(self, job: str, *, until: TimeNs) -> int:
         with self._direct_access():
-            await delete_figures(self._store, self._keys.figures, job, until)
+            await delete_statistics(self._store, self._keys.statistics_prefix, job, until)
         return await self._enqueue(lambda writer: delete(writer, job, until))
 
-    async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
+    async def rewrite(self, job: str, records: Mapping[ExecutionKey, Execution | None]) -> None:
         await self._enqueue(lambda writer: rewrite(writer, job, records))
 
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
+        self,
+        retention: RetentionPolicy,
+        *,
+        overrides: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
+        now: TimeNs,
+        batch: int = 1000,
     ) -> bool:
         more = True
         while more and batch > 0:
-            part = min(batch, AT_ONCE)
-            more = await self._enqueue(lambda writer, part=part: self._prune_batch(writer, retention, own, now, part))
+            part = min(batch, MAX_BATCH_RECORDS)
+            more = await self._enqueue(
+                lambda writer, part=part: self._prune_batch(writer, retention, overrides, now, part)
+            )
             batch -= part
         return more
 
     async def _prune_batch(
-        self, writer: StoreWriter, retention: Retention, overrides: Mapping[str, Retention], now: TimeNs, budget: int
+        self,
+        writer: StoreHistoryWriter,
+        retention: RetentionPolicy,
+        overrides: Mapping[str, RetentionPolicy],
+        now: TimeNs,
+        budget: int,
     ) -> bool:
         """Do one batch of `prune`. The first calls only read, because deleting needs the summaries of all jobs."""
-        await writer.sweep()
-        if not writer.swept:
+        await writer.load_more_summaries()
+        if not writer.has_all_summaries:
             return True
         default = self._cap_retention(retention)
         for job, summary in list(writer.summaries.items()):
             policy = self._cap_retention(overrides[job]) if job in overrides else default
-            if summary is None or summary.exceeds(policy, now):
+            if summary is None or summary.may_exceed(policy, now):
                 budget -= max(await _prune_job(writer, job, policy, now, budget), 1)
                 if budget <= 0:
                     return True
         return False
 
-    def _cap_retention(self, policy: Retention) -> Retention:
+    def _cap_retention(self, policy: RetentionPolicy) -> RetentionPolicy:
         failed = None if policy.failed_count is None else min(policy.failed_count, self._max_runs)
         output = min(policy.output, self._output_limit)
         return replace(policy, count=min(policy.count, self._max_runs), failed_count=failed, output=output)
 
-    async def write_figures(self, figures: Sequence[JobFigures]) -> None:
+    async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         with self._direct_access():
-            await write_figures(self._store, self._keys.figures, figures, self._required_key)
+            await write_statistics(self._store, self._keys.statistics_prefix, statistics, self._required_key)
 
-    async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
+    async def get_statistics(self, jobs: Collection[str]) -> dict[str, JobStatistics]:
         with self._direct_access():
-            return await read_figures(self._store, self._keys.figures, jobs)
+            return await read_statistics(self._store, self._keys.statistics_prefix, jobs)
 
-    async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
-        prefix = self._keys.figures
+    async def list_statistics(self, *, after: str = "", limit: int = 1000) -> Sequence[JobStatistics]:
+        prefix = self._keys.statistics_prefix
         with self._direct_access():
             page = await self._store.list(prefix, after=prefix + after, limit=limit)
-        return [decode_figures(entry.value) for entry in page.entries]
+        return [decode_statistics(entry.value) for entry in page.entries]
 
     async def _record(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         # The first attempt assumes that the records are new. After a conflict, they are read first.
         tries = itertools.count()
-        await self._run_with_writer(lambda writer: writer.write(executions, chunks, sure=next(tries) > 0))
+        await self._run_with_writer(lambda writer: writer.write(executions, chunks, read_first=next(tries) > 0))
 
-    async def _enqueue(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
+    async def _enqueue(self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
         """Do work after all work that was accepted earlier."""
-        return await self._write_queue.do(lambda: self._run_with_writer(work))
+        return await self._write_queue.run(lambda: self._run_with_writer(work))
 
-    async def _run_with_writer(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
+    async def _run_with_writer(self, work: Callable[[StoreHistoryWriter], Awaitable[T]]) -> T:
         """Do work, and repeat it if another server writes at the same time."""
         with _translate_store_errors():
             for _ in range(_MAX_WRITE_ATTEMPTS):
-                with suppress(Conflict):
+                with suppress(StoreConflictError):
                     if self._writer is None or self._writer.superseded:
-                        self._writer = await StoreWriter.take_over(
+                        self._writer = await StoreHistoryWriter.take_over(
                             self._store, self._keys, self._output_limit, self._required_key
                         )
-                    self._writer.drop()
+                    self._writer.discard_draft()
                     return await work(self._writer)
         raise HistoryError("other servers keep writing to the history: is another leader active?")
 
@@ -307,7 +340,7 @@ class StoreHistory(History):
 
 
 def create(options: HistoryOptions) -> History:
-    return StoreHistory(options.store, options.keyspace, landmark=options.landmark)
+    return StoreHistory(options.store, options.keyspace, required_key=options.required_key)
 
 
 @contextmanager
@@ -315,10 +348,10 @@ def _translate_store_errors() -> Generator[None]:
     """Raise errors of the store as HistoryError."""
     try:
         yield
-    except StoreFull as error:
-        raise HistoryFull(str(error)) from error
-    except TooLarge as error:
-        raise HistoryRejected(str(error)) from error
+    except StoreFullError as error:
+        raise HistoryFullError(str(error)) from error
+    except CommitTooLargeError as error:
+        raise HistoryRejectedError(str(error)) from error
     except StoreError as error:
         raise HistoryError(str(error)) from error
     except msgspec.DecodeError as error:

@@ -14,11 +14,19 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.contract import Retention
-from dkronpy.storage.history.rules import HIGHEST, LOWEST, covers, ended, keeps, merged, newest_first
+from dkronpy.storage.history.contract import RetentionPolicy
+from dkronpy.storage.history.rules import (
+    MAX_INT64,
+    MIN_INT64,
+    covers,
+    end_time,
+    merge_records,
+    newest_first,
+    should_keep_stored,
+)
 
 # ---- The keys of a history in a key-value store, and the codecs of their values.
 
@@ -47,30 +55,30 @@ decode_day: Final = msgspec.json.Decoder(DayRecord).decode
 _MAX_ATTEMPT: Final = 10**10 - 1
 
 
-def place(group: int) -> str:
+def encode_group(group: int) -> str:
     """Return the part of a key that stands for `group`: 20 digits, smaller for newer groups, so the newest are listed
     first. Raises ValueError if `group` is no int64."""
-    if not LOWEST <= group <= HIGHEST:
+    if not MIN_INT64 <= group <= MAX_INT64:
         raise ValueError(f"group {group} is not a time in ns")
-    return f"{HIGHEST - group:020d}"
+    return f"{MAX_INT64 - group:020d}"
 
 
-def within_job(group: int, attempt: int, node: str) -> str:
+def job_sort_key(group: int, attempt: int, node: str) -> str:
     """Return an execution's sort key within its job. These keys sort in the order of a query's results."""
-    return f"{place(group)}/{_MAX_ATTEMPT - attempt:010d}/{node}"
+    return f"{encode_group(group)}/{_MAX_ATTEMPT - attempt:010d}/{node}"
 
 
-def within_all(group: int, attempt: int, node: str, job: str) -> str:
+def global_sort_key(group: int, attempt: int, node: str, job: str) -> str:
     """Return an execution's sort key among all jobs. The separator is a space, because that sorts before every
     character of a name: `n1` must come before `n1-x`."""
-    return f"{within_job(group, attempt, node)} {job}"
+    return f"{job_sort_key(group, attempt, node)} {job}"
 
 
-def parse_place(text: str) -> Key:
+def parse_sort_key(text: str) -> ExecutionKey:
     """Return the key of the execution that a result of `global_sort_key` stands for."""
     group, attempt, names = text.split("/", 2)
     node, _, job = names.rpartition(" ")
-    return job, HIGHEST - int(group), _MAX_ATTEMPT - int(attempt), node
+    return job, MAX_INT64 - int(group), _MAX_ATTEMPT - int(attempt), node
 
 
 class HistoryKeys:
@@ -82,94 +90,94 @@ class HistoryKeys:
         """The fencing key, which each writer changes when it takes over."""
         self.totals = f"{root}totals"
         """The key for the number of records in each state."""
-        self.days = f"{root}days/"
-        self.longest_counter = len(max(self.writer, self.totals, self.days, key=len).encode())
+        self.days_prefix = f"{root}days/"
+        self.max_counter_key_bytes = len(max(self.writer, self.totals, self.days_prefix, key=len).encode())
         """The size of the longest of the three keys above."""
-        self.merge_limits = f"{root}folded/"
-        self.records = f"{root}runs/"
-        self.figures = f"{root}figures/"
+        self.merge_limits_prefix = f"{root}folded/"
+        self.records_prefix = f"{root}runs/"
+        self.statistics_prefix = f"{root}figures/"
         self._outputs = f"{root}output/"
         self._states = f"{root}states/"
         self._nodes = f"{root}nodes/"
         self._external = f"{root}external/"
 
-    def of_job(self, job: str) -> str:
+    def job_prefix(self, job: str) -> str:
         """Return the prefix of the job's records, newest first."""
-        return f"{self.records}{job}/"
+        return f"{self.records_prefix}{job}/"
 
-    def record(self, key: Key) -> str:
-        return self.of_job(key[0]) + within_job(*key[1:])
+    def record(self, key: ExecutionKey) -> str:
+        return self.job_prefix(key[0]) + job_sort_key(*key[1:])
 
-    def output(self, key: Key) -> str:
-        return f"{self._outputs}{key[0]}/{within_job(*key[1:])}"
+    def output(self, key: ExecutionKey) -> str:
+        return f"{self._outputs}{key[0]}/{job_sort_key(*key[1:])}"
 
-    def in_state(self, state: State, node: str | None) -> str:
+    def state_index_prefix(self, state: State, node: str | None) -> str:
         """Return the prefix of the index of the executions in `state`, on `node` or on any node."""
         return f"{self._states}{state}/" if node is None else f"{self._nodes}{node}/{state}/"
 
-    def indexed(self, execution: Execution) -> set[str]:
+    def index_keys(self, execution: Execution) -> set[str]:
         """Return the index keys that find the execution without its job."""
         group, attempt, node = execution.key[1:]
-        sort_key = within_all(group, attempt, node, execution.job)
-        prefixes = {self.in_state(execution.state, on_node) for on_node in (None, node)}
+        sort_key = global_sort_key(group, attempt, node, execution.job)
+        prefixes = {self.state_index_prefix(execution.state, on_node) for on_node in (None, node)}
         if execution.reported:
-            prefixes.add(self.external(execution.reported))
+            prefixes.add(self.external_index_prefix(execution.reported))
         return {prefix + sort_key for prefix in prefixes}
 
-    def external(self, id: str) -> str:
+    def external_index_prefix(self, id: str) -> str:
         """Return the prefix of the index of the executions that have this id in the system that ran them."""
         return f"{self._external}{quote(id, safe='')}/"
 
 
 # ---- The records of one job in a key-value store, and a summary of them for retention. No I/O.
 
-Change = tuple[Execution | None, Execution | None]
+ExecutionChange = tuple[Execution | None, Execution | None]
 """A record before and after a change. None means that there is no record."""
-Step = Sequence[Change]
+AtomicChanges = Sequence[ExecutionChange]
 """Changes that must be in the same commit."""
 
 
 @dataclass(slots=True)
-class Summary:
+class RetentionSummary:
     """What pruning needs to know about a job in order to avoid reading its records."""
 
-    ran: array[int] = field(default_factory=lambda: array("q"))
+    run_groups: array[int] = field(default_factory=lambda: array("q"))
     """The groups that ran, oldest first."""
-    idle: array[int] = field(default_factory=lambda: array("q"))
+    unmerged_groups: array[int] = field(default_factory=lambda: array("q"))
     """The groups of the skipped or missed fires that are not merged yet, oldest first."""
     oldest_end: TimeNs | None = None
     """No record ended before this time. The record that ended then may have been deleted since."""
-    _satisfied_policy: Retention | None = None
+    _satisfied_policy: RetentionPolicy | None = None
     _expires_at: TimeNs | None = None
 
     def add(self, execution: Execution, merge_limit: int) -> None:
         """Add a new or changed record."""
         self._satisfied_policy = None
-        end = ended(execution)
+        end = end_time(execution)
         if end is not None and (self.oldest_end is None or end < self.oldest_end):
             self.oldest_end = end
-        if execution.state.ran:
-            _insert_unique(self.ran, execution.group)
+        if execution.state.may_have_run:
+            _insert_unique(self.run_groups, execution.group)
         elif execution.group > merge_limit:
-            _insert_unique(self.idle, execution.group)
+            _insert_unique(self.unmerged_groups, execution.group)
 
-    def settle(self, policy: Retention, expires_at: TimeNs | None) -> None:
+    def mark_pruned(self, policy: RetentionPolicy, expires_at: TimeNs | None) -> None:
         """Remember that `policy` keeps all records until `expires_at`, when the first record becomes too old."""
         self._satisfied_policy = policy
         self._expires_at = expires_at
 
-    def exceeds(self, policy: Retention, now: TimeNs) -> bool:
+    def may_exceed(self, policy: RetentionPolicy, now: TimeNs) -> bool:
         """Return whether there may be records that `policy` does not keep."""
         if self._satisfied_policy == policy:
             return self._expires_at is not None and self._expires_at < now
-        return len(self.ran) > policy.count or self.needs_records(policy, now)
+        return len(self.run_groups) > policy.count or self.needs_records(policy, now)
 
-    def needs_records(self, policy: Retention, now: TimeNs) -> bool:
+    def needs_records(self, policy: RetentionPolicy, now: TimeNs) -> bool:
         """Return whether deciding what to delete needs the records. If not, only the oldest runs are deleted."""
         if (policy.size, policy.failed_count, policy.failed_age) != (None, None, None):
             return True
         before = None if policy.age is None else now - policy.age
-        return len(self.idle) > policy.count or (
+        return len(self.unmerged_groups) > policy.count or (
             before is not None and self.oldest_end is not None and self.oldest_end < before
         )
 
@@ -187,18 +195,18 @@ class JobRecords:
     def oldest_first(self) -> list[Execution]:
         return self._records[::-1]
 
-    def summary(self) -> Summary:
-        summary = Summary()
+    def summary(self) -> RetentionSummary:
+        summary = RetentionSummary()
         for record in reversed(self._records):
             summary.add(record, self.merge_limit)
         return summary
 
-    def record(self, new: Execution) -> list[Step]:
+    def record(self, new: Execution) -> list[AtomicChanges]:
         """Add a record by the rules of `History.write`. Return the changes."""
         old = next((stored for stored in self._records if stored.key == new.key), None)
-        if old is not None and keeps(old, new):
+        if old is not None and should_keep_stored(old, new):
             return []
-        if old is None and not new.state.ran and new.group <= self.merge_limit:
+        if old is None and not new.state.may_have_run and new.group <= self.merge_limit:
             before = (stored for stored in self._records if stored.state is new.state and stored.group < new.group)
             newest = next(before, None)
             if newest is not None and covers(newest, new):
@@ -208,18 +216,18 @@ class JobRecords:
         insort(self._records, new, key=newest_first)
         return [[(old, new)], *self.merge()]
 
-    def remove(self, records: Sequence[Execution]) -> list[Step]:
+    def remove(self, records: Sequence[Execution]) -> list[AtomicChanges]:
         """Remove records. Return the changes, without merging new neighbours."""
         removed_keys = {record.key for record in records}
         self._records = [record for record in self._records if record.key not in removed_keys]
         return [[(record, None)] for record in records]
 
-    def merge(self) -> list[Step]:
+    def merge(self) -> list[AtomicChanges]:
         """Merge neighbouring fires up to the merge limit that did not run for the same reason. Return the changes."""
-        steps: list[Step] = []
+        steps: list[AtomicChanges] = []
         kept: list[Execution] = []
         for newer in reversed(self._records):
-            combined = merged(kept[-1], newer) if kept and newer.group <= self.merge_limit else None
+            combined = merge_records(kept[-1], newer) if kept and newer.group <= self.merge_limit else None
             if combined is None:
                 kept.append(newer)
             else:

@@ -12,70 +12,78 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.storage.history.contract import DayCount, Query, Slice
-from dkronpy.storage.history.rules import ENDED, bounds, counted, ended, newest_first, parts_of, span_of
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, ExecutionSlice
+from dkronpy.storage.history.rules import (
+    ENDED_STATES,
+    count_by_day,
+    end_time,
+    group_bounds,
+    newest_first,
+    split_by_job,
+    time_range_of_days,
+)
 from dkronpy.storage.history.store.keys import (
     decode_day,
     decode_output,
     decode_record,
     decode_totals,
-    parse_place,
-    place,
-    within_all,
-    within_job,
+    encode_group,
+    global_sort_key,
+    job_sort_key,
+    parse_sort_key,
 )
 from dkronpy.storage.store.contract import list_pages
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from dkronpy.storage.history.contract import Position
-    from dkronpy.storage.history.output import Stretches
+    from dkronpy.storage.history.contract import PagePosition
+    from dkronpy.storage.history.output import OutputSegments
     from dkronpy.storage.history.store.keys import HistoryKeys
     from dkronpy.storage.store.contract import Store
 
 _MIN_PAGE_ENTRIES, _MAX_PAGE_ENTRIES = 50, 1000
-_UNFILTERED_QUERY = Query()
+_UNFILTERED_QUERY = ExecutionQuery()
 _RECORDS_PER_FETCH = 100
 
 
-class Reader:
+class StoreHistoryReader:
     """Implements the reads of `StoreHistory`. The methods raise StoreError."""
 
     def __init__(self, store: Store, keys: HistoryKeys) -> None:
         self._store = store
         self._keys = keys
 
-    async def get(self, key: Key) -> Execution | None:
+    async def get(self, key: ExecutionKey) -> Execution | None:
         entry = await self._store.get(self._keys.record(key))
         return decode_record(entry.value) if entry else None
 
     async def _fetch_records(self, sort_keys: Iterable[str]) -> list[Execution]:
         """Return the executions for these sort keys from an index, leaving out executions that were deleted since."""
-        stored = await self._store.get_all([self._keys.record(parse_place(sort_key)) for sort_key in sort_keys])
+        stored = await self._store.get_all([self._keys.record(parse_sort_key(sort_key)) for sort_key in sort_keys])
         return [decode_record(entry.value) for entry in stored if entry]
 
     async def find(self, external_id: str) -> list[Execution]:
         """Return the executions with this id in the system that ran them, newest first."""
-        prefix = self._keys.external(external_id)
+        prefix = self._keys.external_index_prefix(external_id)
         entries = (await self._store.list(prefix, limit=_MAX_PAGE_ENTRIES)).entries
         executions = await self._fetch_records(entry.key[len(prefix) :] for entry in entries)
         return [execution for execution in executions if execution.reported == external_id]
 
-    async def query(self, query: Query, limit: int, after: Position | None) -> Slice:
+    async def query(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> ExecutionSlice:
         """Return the first `limit` executions that match and come after a position."""
         executions: list[Execution] = []
         async for execution in self._scan(query, limit, after):
             executions.append(execution)
             if len(executions) > limit:
                 break
-        return Slice.of_first(executions, limit)
+        return ExecutionSlice.of_first(executions, limit)
 
-    async def count(self, query: Query) -> int:
+    async def count(self, query: ExecutionQuery) -> int:
         """Return the number of executions that match."""
-        parts = parts_of(query)
+        parts = split_by_job(query)
         if parts[0].job is not None:
             return sum(await asyncio.gather(*(self._count_of_job(part) for part in parts)))
         if msgspec.structs.replace(query, states=None) == _UNFILTERED_QUERY:
@@ -86,55 +94,59 @@ class Reader:
         streams = self._open_indexes(query, _MAX_PAGE_ENTRIES, None)
         return sum(await asyncio.gather(*(stream.count() for stream in streams)))
 
-    def _open_indexes(self, query: Query, page_size: int, after: Position | None) -> list[_IndexReader]:
+    def _open_indexes(self, query: ExecutionQuery, page_size: int, after: PagePosition | None) -> list[_IndexReader]:
         """Return a reader for the index of each state that the query allows."""
         states = State if query.states is None else query.states
-        prefixes = [self._keys.in_state(state, query.node) for state in states]
+        prefixes = [self._keys.state_index_prefix(state, query.node) for state in states]
         return [_IndexReader(self._store, prefix, query, page_size, after) for prefix in prefixes]
 
-    async def _count_of_job(self, query: Query) -> int:
+    async def _count_of_job(self, query: ExecutionQuery) -> int:
         return len([execution async for execution in self._scan(query, _MAX_PAGE_ENTRIES, None)])
 
-    async def outputs(self, keys: Collection[Key]) -> dict[Key, Stretches]:
+    async def outputs(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, OutputSegments]:
         """Return the stored output of each execution."""
         stored = await self._store.get_all([self._keys.output(key) for key in keys])
         return {key: decode_output(entry.value) if entry else () for key, entry in zip(keys, stored, strict=True)}
 
-    async def days(self, dates: Sequence[str]) -> list[DayCount]:
+    async def daily_counts(self, dates: Sequence[str]) -> list[DayCount]:
         """Return the counters of consecutive days."""
-        before = self._keys.days + dates[0][:-1] + chr(ord(dates[0][-1]) - 1)  # sorts right before the first date
-        page = await self._store.list(self._keys.days, after=before, limit=len(dates))
-        stored = {entry.key[len(self._keys.days) :]: decode_day(entry.value) for entry in page.entries}
+        before = (
+            self._keys.days_prefix + dates[0][:-1] + chr(ord(dates[0][-1]) - 1)
+        )  # sorts right before the first date
+        page = await self._store.list(self._keys.days_prefix, after=before, limit=len(dates))
+        stored = {entry.key[len(self._keys.days_prefix) :]: decode_day(entry.value) for entry in page.entries}
         return [
             DayCount(date, stored[date].success, stored[date].failed) if date in stored else DayCount(date, 0, 0)
             for date in dates
         ]
 
-    async def days_of(self, jobs: frozenset[str], dates: Sequence[str]) -> list[DayCount]:
+    async def daily_counts_of_jobs(self, jobs: frozenset[str], dates: Sequence[str]) -> list[DayCount]:
         """Count the runs of these jobs that ended on consecutive days."""
-        since, until = span_of(dates)
+        since, until = time_range_of_days(dates)
         ends: list[tuple[int, State, int]] = []
         for job in jobs:
-            async for execution in self._scan(Query(job=job, states=frozenset(ENDED)), _MAX_PAGE_ENTRIES, None):
-                end = ended(execution)
+            async for execution in self._scan(
+                ExecutionQuery(job=job, states=frozenset(ENDED_STATES)), _MAX_PAGE_ENTRIES, None
+            ):
+                end = end_time(execution)
                 if end is not None and since <= end <= until:
                     ends.append((end, execution.state, 1))
-        return counted(dates, ends)
+        return count_by_day(dates, ends)
 
-    def _scan(self, query: Query, limit: int, after: Position | None) -> AsyncIterator[Execution]:
+    def _scan(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> AsyncIterator[Execution]:
         if query.job is not None:
             return self._scan_job(query, query.job, limit, after)
-        parts = parts_of(query)
+        parts = split_by_job(query)
         if parts == [query]:
             return self._scan_all_jobs(query, limit, after)
         return self._scan_few_jobs(parts, limit, after)
 
     async def _scan_few_jobs(
-        self, parts: Sequence[Query], limit: int, after: Position | None
+        self, parts: Sequence[ExecutionQuery], limit: int, after: PagePosition | None
     ) -> AsyncIterator[Execution]:
         """Yield the first matching executions of a few jobs in order, at least one more than `limit`."""
 
-        async def first(query: Query) -> list[Execution]:
+        async def first(query: ExecutionQuery) -> list[Execution]:
             executions: list[Execution] = []
             # Start early and filter below. This job may have an execution that only differs from `after` by job.
             begin = None if after is None else msgspec.structs.replace(after, attempt=after.attempt + 1)
@@ -148,15 +160,17 @@ class Reader:
         for execution in sorted(itertools.chain(*await asyncio.gather(*map(first, parts))), key=newest_first):
             yield execution
 
-    async def _scan_job(self, query: Query, job: str, limit: int, after: Position | None) -> AsyncIterator[Execution]:
+    async def _scan_job(
+        self, query: ExecutionQuery, job: str, limit: int, after: PagePosition | None
+    ) -> AsyncIterator[Execution]:
         """Yield a job's matching executions in order. A job has few enough records to scan them all."""
-        since, until = bounds(query)
+        since, until = group_bounds(query)
         if since > until:
             return
-        prefix = self._keys.of_job(job)
-        last = prefix + place(until)
+        prefix = self._keys.job_prefix(job)
+        last = prefix + encode_group(until)
         if after is not None:
-            last = max(last, prefix + within_job(after.group, after.attempt, after.node))
+            last = max(last, prefix + job_sort_key(after.group, after.attempt, after.node))
         page_size = min(max(limit + 1, _MIN_PAGE_ENTRIES), _MAX_PAGE_ENTRIES)
         async for page in list_pages(self._store, prefix, after=last, page_size=page_size):
             for entry in page.entries:
@@ -166,9 +180,11 @@ class Reader:
                 if _matches(execution, query):
                     yield execution
 
-    async def _scan_all_jobs(self, query: Query, limit: int, after: Position | None) -> AsyncIterator[Execution]:
+    async def _scan_all_jobs(
+        self, query: ExecutionQuery, limit: int, after: PagePosition | None
+    ) -> AsyncIterator[Execution]:
         """Yield all jobs' matching executions in order. Merges the index of each state, then fetches the records."""
-        since, until = bounds(query)
+        since, until = group_bounds(query)
         if since > until:
             return
         streams = self._open_indexes(query, limit + 1 if query.jobs is None else _MAX_PAGE_ENTRIES, after)
@@ -193,15 +209,15 @@ class Reader:
 class _IndexReader:
     """Reads the sort keys in one index in order, page by page, limited to the query's time range and jobs."""
 
-    def __init__(self, store: Store, prefix: str, query: Query, size: int, after: Position | None) -> None:
-        since, until = bounds(query)
+    def __init__(self, store: Store, prefix: str, query: ExecutionQuery, size: int, after: PagePosition | None) -> None:
+        since, until = group_bounds(query)
         self._store = store
         self._prefix = prefix
         self._page_size = min(size, _MAX_PAGE_ENTRIES)
-        self._last = place(until)
+        self._last = encode_group(until)
         if after is not None:
-            self._last = max(self._last, within_all(after.group, after.attempt, after.node, after.job))
-        self._end = place(since) + "0"  # "0" follows "/"
+            self._last = max(self._last, global_sort_key(after.group, after.attempt, after.node, after.job))
+        self._end = encode_group(since) + "0"  # "0" follows "/"
         self._jobs = query.jobs
         self._page: list[str] = []
         self._more = since <= until and query.jobs != frozenset()
@@ -226,7 +242,7 @@ class _IndexReader:
         within = [text for text in sort_keys if text < self._end]
         self._more = page.more and len(within) == len(sort_keys)
         self._last = sort_keys[-1] if sort_keys else self._last
-        self._page = [text for text in reversed(within) if self._jobs is None or parse_place(text)[0] in self._jobs]
+        self._page = [text for text in reversed(within) if self._jobs is None or parse_sort_key(text)[0] in self._jobs]
 
     async def count(self) -> int:
         """Return the number of sort keys that have not been read yet."""
@@ -237,8 +253,8 @@ class _IndexReader:
         return total
 
 
-def _matches(execution: Execution, query: Query) -> bool:
-    since, until = bounds(query)
+def _matches(execution: Execution, query: ExecutionQuery) -> bool:
+    since, until = group_bounds(query)
     return (
         since <= execution.group <= until
         and (query.jobs is None or execution.job in query.jobs)

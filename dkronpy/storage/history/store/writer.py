@@ -10,28 +10,28 @@ import uuid
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.core.model.nodes.order import Key
-from dkronpy.storage.history.output import REPLACED, size_of, with_chunk
-from dkronpy.storage.history.rules import keeps
-from dkronpy.storage.history.store.draft import CommitDraft, not_emptied
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, end_offset, with_chunk
+from dkronpy.storage.history.rules import should_keep_stored
+from dkronpy.storage.history.store.draft import CommitDraft, guard_against_empty_store
 from dkronpy.storage.history.store.keys import (
     DayRecord,
     JobRecords,
-    Summary,
+    RetentionSummary,
     decode_day,
     decode_output,
     decode_record,
     decode_totals,
     encode_counter,
 )
-from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, list_all
+from dkronpy.storage.store.contract import Guard, OutcomeUnknownError, Put, StoreConflictError, list_all
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-    from dkronpy.storage.history.output import Stretches
-    from dkronpy.storage.history.store.keys import Change, HistoryKeys, Step
+    from dkronpy.storage.history.output import OutputSegments
+    from dkronpy.storage.history.store.keys import AtomicChanges, ExecutionChange, HistoryKeys
     from dkronpy.storage.store.contract import Store
 
 _MAX_CACHED_OUTPUTS: Final = 256
@@ -39,7 +39,7 @@ _MAX_CACHED_OUTPUTS: Final = 256
 _PAGE_ENTRIES: Final = 500
 
 
-class StoreWriter:
+class StoreHistoryWriter:
     """Writes until another server takes over. Only one task at a time may use it.
 
     The methods raise StoreError. After a StoreConflictError, repeat the work, with a new writer if `superseded` is
@@ -53,32 +53,34 @@ class StoreWriter:
         self._totals: Counter[State] = Counter()
         self._merge_limits: dict[str, int] = {}
         self._days: dict[str, DayRecord] = {}
-        self._outputs: dict[Key, Stretches] = {}
+        self._outputs: dict[ExecutionKey, OutputSegments] = {}
         self._draft = CommitDraft(keys)
         self._scan_position: str | None = ""
-        self.summaries: dict[str, Summary | None] = {}
+        self.summaries: dict[str, RetentionSummary | None] = {}
         """Each job's summary for pruning. None means that the job's records must be read again."""
         self.superseded = False
         """Whether the caches may be wrong, because another server took over or a commit's outcome is unknown."""
 
     @classmethod
-    async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, required_key: str) -> StoreWriter:
+    async def take_over(
+        cls, store: Store, keys: HistoryKeys, output_limit: int, required_key: str
+    ) -> StoreHistoryWriter:
         """Change the fencing key and return a new writer. The very first writer needs `required_key` to exist."""
         stored = await store.get(keys.writer)
         guards = [Guard(keys.writer, stored.revision if stored else 0)]
         if stored is None:
-            guards += await not_emptied(store, required_key)
+            guards += await guard_against_empty_store(store, required_key)
         fencing_revision = await store.commit(guards, [Put(keys.writer, uuid.uuid4().hex.encode())])
         writer = cls(store, keys, output_limit, fencing_revision)
         # These reads must follow the commit above, after which the previous writer can change nothing.
         if totals := await store.get(keys.totals):
             writer._totals.update(decode_totals(totals.value))
-        for entry in await list_all(store, keys.merge_limits, page_size=_PAGE_ENTRIES):
-            writer._merge_limits[entry.key.removeprefix(keys.merge_limits)] = int(entry.value)
+        for entry in await list_all(store, keys.merge_limits_prefix, page_size=_PAGE_ENTRIES):
+            writer._merge_limits[entry.key.removeprefix(keys.merge_limits_prefix)] = int(entry.value)
         return writer
 
     @property
-    def swept(self) -> bool:
+    def has_all_summaries(self) -> bool:
         """Whether `summaries` has every job."""
         return self._scan_position is None
 
@@ -86,18 +88,18 @@ class StoreWriter:
         """Return the run id up to which the job's skipped and missed runs are merged, or -1."""
         return self._merge_limits.get(job, -1)
 
-    def drop(self) -> None:
+    def discard_draft(self) -> None:
         """Forget uncommitted changes."""
         self._draft = CommitDraft(self._keys)
 
-    async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk], *, sure: bool) -> None:
+    async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk], *, read_first: bool) -> None:
         """Implement `History.write`. Without `read_first`, assume that the records are new, and raise
         StoreConflictError if not."""
-        await self._write_output([chunk for chunk in chunks if chunk.data], read_first=sure)
-        known = await self._read_records({execution.key for execution in executions}) if sure else {}
+        await self._write_output([chunk for chunk in chunks if chunk.data], read_first=read_first)
+        known = await self._read_records({execution.key for execution in executions}) if read_first else {}
         jobs: dict[str, JobRecords] = {}
         for new in executions:
-            if new.job not in jobs and not new.state.ran and new.group <= self.merge_limit(new.job):
+            if new.job not in jobs and not new.state.may_have_run and new.group <= self.merge_limit(new.job):
                 # This record may have to be merged with its neighbours, which needs all of the job's committed records.
                 await self.flush()
                 jobs[new.job] = await self.load(new.job)
@@ -105,27 +107,27 @@ class StoreWriter:
                 await self.change(jobs[new.job].record(new))
                 continue
             old = known.get(new.key)
-            if old is not None and keeps(old, new):
+            if old is not None and should_keep_stored(old, new):
                 continue
             known[new.key] = new
-            if old is not None or sure:
+            if old is not None or read_first:
                 await self.change([[(old, new)]])
             elif not self._draft.insert(new, self._store.max_parts):
                 await self.flush()
                 self._draft.insert(new, self._store.max_parts)
         await self.flush()
 
-    async def replace_output(self, key: Key, text: bytes, size: int) -> None:
+    async def replace_output(self, key: ExecutionKey, text: bytes, size: int) -> None:
         """Replace an output as `History.replace_output` does."""
         stored = await self._store.get(self._keys.output(key))
-        if stored is None or size_of(decode_output(stored.value)) != size:
+        if stored is None or end_offset(decode_output(stored.value)) != size:
             return
         step = CommitDraft(self._keys)
-        step.output(key, [(REPLACED + size, text)], absent=False)
+        step.put_output(key, [(REPLACEMENT_SHIFT_BYTES + size, text)], must_be_new=False)
         await self._add(step)
         await self.flush()
 
-    async def change(self, steps: Iterable[Step]) -> None:
+    async def change(self, steps: Iterable[AtomicChanges]) -> None:
         """Apply `steps` in order, without splitting a step across commits. The last steps may wait for `flush`."""
         for step in steps:
             draft = CommitDraft(self._keys)
@@ -144,15 +146,15 @@ class StoreWriter:
 
     async def records_after(self, job: str, after: str) -> list[Execution]:
         """Return the job's records whose sort keys follow `after`, newest first."""
-        prefix = self._keys.of_job(job)
+        prefix = self._keys.job_prefix(job)
         entries = await list_all(self._store, prefix, after=prefix + after, page_size=_PAGE_ENTRIES)
         return [decode_record(entry.value) for entry in entries]
 
-    async def sweep(self) -> None:
+    async def load_more_summaries(self) -> None:
         """Read the next records into `summaries`."""
         if self._scan_position is None:
             return
-        page = await self._store.list(self._keys.records, after=self._scan_position, limit=_PAGE_ENTRIES)
+        page = await self._store.list(self._keys.records_prefix, after=self._scan_position, limit=_PAGE_ENTRIES)
         self._update_summaries((None, decode_record(entry.value)) for entry in page.entries)
         self._scan_position = page.entries[-1].key if page.more else None
 
@@ -164,16 +166,16 @@ class StoreWriter:
         totals = self._totals.copy()
         totals.update(draft.totals)
         days = {date: counts.plus(await self._get_day(date)) for date, counts in draft.days.items()}
-        counters = [Put(self._keys.days + date, encode_counter(day)) for date, day in days.items()]
+        counters = [Put(self._keys.days_prefix + date, encode_counter(day)) for date, day in days.items()]
         if draft.totals:
             counters.append(Put(self._keys.totals, encode_counter(totals)))
         guards = [Guard(self._keys.writer, self._fencing_revision), *(Guard(key, 0) for key in draft.guards)]
         try:
             await self._store.commit(guards, [*draft.operations.values(), *counters])
-        except OutcomeUnknown:
+        except OutcomeUnknownError:
             self.superseded = True
             raise
-        except Conflict as conflict:
+        except StoreConflictError as conflict:
             self.superseded = conflict.key == self._keys.writer
             raise
         self._totals = totals
@@ -188,17 +190,19 @@ class StoreWriter:
             del self._outputs[next(iter(self._outputs))]
 
     async def _add(self, step: CommitDraft) -> None:
-        if not self._draft.takes(step, self._store.max_parts):
+        if not self._draft.has_room_for(step, self._store.max_parts):
             await self.flush()
         self._draft.add(step)
 
     async def _write_output(self, chunks: Sequence[OutputChunk], *, read_first: bool) -> None:
         """Write output, which comes before the records so that a record's output always exists. Without `read_first`,
         assume that an output is new if its first bytes arrive."""
-        first_offsets: dict[Key, int] = {}
+        first_offsets: dict[ExecutionKey, int] = {}
         for chunk in chunks:
             first_offsets.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
-        outputs: dict[Key, Stretches] = {key: self._outputs[key] for key in first_offsets if key in self._outputs}
+        outputs: dict[ExecutionKey, OutputSegments] = {
+            key: self._outputs[key] for key in first_offsets if key in self._outputs
+        }
         unread = [key for key, offset in first_offsets.items() if key not in outputs and (read_first or offset > 0)]
         stored = await self._store.get_all([self._keys.output(key) for key in unread])
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
@@ -206,15 +210,15 @@ class StoreWriter:
             key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
             step = CommitDraft(self._keys)
             segments = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
-            step.output(key, segments, absent=key not in outputs)
+            step.put_output(key, segments, must_be_new=key not in outputs)
             outputs[key] = segments
             await self._add(step)
 
-    def _update_summaries(self, changes: Iterable[Change]) -> None:
+    def _update_summaries(self, changes: Iterable[ExecutionChange]) -> None:
         """Update the summaries with committed changes."""
         for old, new in changes:
-            if new is not None and (old is None or old.state.ran is new.state.ran):
-                summary = self.summaries.setdefault(new.job, Summary())
+            if new is not None and (old is None or old.state.may_have_run is new.state.may_have_run):
+                summary = self.summaries.setdefault(new.job, RetentionSummary())
                 if summary is not None:
                     summary.add(new, self.merge_limit(new.job))
             elif old is not None:
@@ -224,11 +228,11 @@ class StoreWriter:
 
     async def _get_day(self, date: str) -> DayRecord:
         if date not in self._days:
-            stored = await self._store.get(self._keys.days + date)
+            stored = await self._store.get(self._keys.days_prefix + date)
             self._days[date] = decode_day(stored.value) if stored else DayRecord()
         return self._days[date]
 
-    async def _read_records(self, keys: Iterable[Key]) -> dict[Key, Execution]:
+    async def _read_records(self, keys: Iterable[ExecutionKey]) -> dict[ExecutionKey, Execution]:
         stored = await self._store.get_all([self._keys.record(key) for key in keys])
         records = [decode_record(entry.value) for entry in stored if entry]
         return {execution.key: execution for execution in records}

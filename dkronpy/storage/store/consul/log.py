@@ -23,28 +23,36 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.storage.store.consul.machines import ROOT, CallFailed, kv_path
-from dkronpy.storage.store.consul.transactions import Op, Pair, TransactionRejected, denied, encode, read, write
-from dkronpy.storage.store.contract import Compacted, Event, StoreError, Unavailable
+from dkronpy.storage.store.consul.endpoints import ROOT_PREFIX, ConsulCallError, kv_path
+from dkronpy.storage.store.consul.transactions import (
+    KvPair,
+    Op,
+    TransactionRejectedError,
+    access_denied_error,
+    encode,
+    read,
+    write,
+)
+from dkronpy.storage.store.contract import CompactedError, StoreError, StoreEvent, StoreUnavailableError
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Sequence
 
-    from dkronpy.storage.store.consul.machines import Machines
+    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
     from dkronpy.storage.store.watches import Commit
 
-HEAD: Final = f"{ROOT}head"
-_SEGMENT_KEY: Final = f"{ROOT}segment"
+HEAD_KEY: Final = f"{ROOT_PREFIX}head"
+_SEGMENT_KEY: Final = f"{ROOT_PREFIX}segment"
 _START_KEY, _SEALED_KEY = "start", "sealed"
 
-FULL_ENTRIES: Final = 128
-FULL_BYTES: Final = 128 * 1024
+MAX_SEGMENT_ENTRIES: Final = 128
+MAX_SEGMENT_BYTES: Final = 128 * 1024
 """A segment is full when it reaches either limit. They are low because watches read the whole segment after a
 change."""
-KEPT: Final = 64
+RETAINED_SEGMENTS: Final = 64
 """With this many segments in the log, a watch may lag by about 8,000 commits."""
 _MAX_LOAD_ATTEMPTS: Final = 5
-WAIT: Final = 1.0
+BLOCKING_QUERY_SECONDS: Final = 1.0
 """Consul answers a query for changes after this many seconds, even if there are none."""
 
 
@@ -63,11 +71,11 @@ class Segment(msgspec.Struct, frozen=True):
     number: int
     start: int
 
-    def check(self) -> Op:
+    def check_op(self) -> Op:
         """Return the operation that fails the commit unless this is still the current segment."""
         return Op("check-index", _SEGMENT_KEY, index=self.start)
 
-    def entry(self, name: str, value: bytes) -> Op:
+    def append_op(self, name: str, value: bytes) -> Op:
         """Return the operation that adds an entry."""
         return Op("set", f"{_segment_prefix(self.number)}{name}", value)
 
@@ -85,7 +93,7 @@ class _SegmentContents:
     def newest(self) -> int:
         return max(self.commits, default=self.start or 0)
 
-    async def add(self, endpoints: Machines, number: int, pairs: Sequence[Pair]) -> None:
+    async def add(self, endpoints: ConsulEndpoints, number: int, pairs: Sequence[KvPair]) -> None:
         """Add the entries in `pairs`, the keys of segment `number`, that were not read before. Raises CompactedError or
         StoreUnavailableError."""
         for pair in sorted(pairs, key=lambda pair: pair.modify_index):
@@ -102,20 +110,20 @@ class _SegmentContents:
         """Return a commit's events. If two commits read a key and then both deleted it, only the first deletion is an
         event. Both commits are in this segment, because it was current from the second commit's read until its
         write."""
-        events: list[Event] = []
+        events: list[StoreEvent] = []
         for change in changes:
             if change.value is None:
                 if change.seen and self._deleted.get(change.key, 0) > change.seen:
                     continue
                 self._deleted[change.key] = revision
-            events.append(Event(change.key, change.value, revision))
+            events.append(StoreEvent(change.key, change.value, revision))
         return tuple(events)
 
 
 class ConsulLog:
     """Maintains the log's segments for this server's commits, and reads the log for its watches."""
 
-    def __init__(self, endpoints: Machines) -> None:
+    def __init__(self, endpoints: ConsulEndpoints) -> None:
         self.endpoints = endpoints
         self._segment = Segment(0, 0)
         self._entry_count = 0
@@ -129,7 +137,7 @@ class ConsulLog:
         async with self._segment_lock:
             await self._load_current_segment()
 
-    async def current(self) -> Segment:
+    async def current_segment(self) -> Segment:
         """Return the current segment, as far as this process knows."""
         async with self._segment_lock:
             return self._segment
@@ -140,13 +148,13 @@ class ConsulLog:
             if segment == self._segment:
                 await self._load_current_segment()
 
-    async def added(self, segment: Segment, size: int) -> None:
+    async def count_entry(self, segment: Segment, size: int) -> None:
         """Count an entry of `size` bytes, and seal the segment if it is full."""
         if segment != self._segment:
             return
         self._entry_count += 1
         self._bytes += size
-        if self._entry_count < FULL_ENTRIES and self._bytes < FULL_BYTES:
+        if self._entry_count < MAX_SEGMENT_ENTRIES and self._bytes < MAX_SEGMENT_BYTES:
             return
         async with self._segment_lock:
             if segment == self._segment:
@@ -157,21 +165,23 @@ class ConsulLog:
         """Write the changes of an entry that are too large for the entry itself. Raises StoreUnavailableError."""
         try:
             await self.endpoints.write(kv_path(f"{_large_entry_prefix(segment.number)}{name}"), changes)
-        except CallFailed as error:
-            raise Unavailable(f"Consul rejected a large commit: {error}") from error
+        except ConsulCallError as error:
+            raise StoreUnavailableError(f"Consul rejected a large commit: {error}") from error
 
     async def _load_current_segment(self) -> None:
         for _ in range(_MAX_LOAD_ATTEMPTS):
             try:
                 current, _ = await read(
-                    self.endpoints, Op("get", _SEGMENT_KEY), Op("get", HEAD), _permission_check(ROOT)
+                    self.endpoints, Op("get", _SEGMENT_KEY), Op("get", HEAD_KEY), _permission_check(ROOT_PREFIX)
                 )
-            except TransactionRejected:
+            except TransactionRejectedError:
                 await self._create_first_segment()
                 continue
             break
         else:
-            raise Unavailable(f"keys are missing under {ROOT} in Consul: restore a backup, or delete them all")
+            raise StoreUnavailableError(
+                f"keys are missing under {ROOT_PREFIX} in Consul: restore a backup, or delete them all"
+            )
         number = _segment_number(current)
         self._segment = Segment(number, current.modify_index)
         entries = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
@@ -181,29 +191,29 @@ class ConsulLog:
     async def _create_first_segment(self) -> None:
         first = [
             Op("set", _SEGMENT_KEY, b"1"),
-            Op("set", HEAD, b""),
+            Op("set", HEAD_KEY, b""),
             Op("set", f"{_segment_prefix(1)}{_START_KEY}", b""),
         ]
-        with suppress(TransactionRejected):  # another server was first
+        with suppress(TransactionRejectedError):  # another server was first
             await write(self.endpoints, encode([Op("check-not-exists", _SEGMENT_KEY), *first]))
 
     async def _seal(self, segment: Segment) -> None:
         """Seal `segment` and begin the next segment. If another server has done that first, load its segment."""
         number = segment.number + 1
         ops = [
-            segment.check(),
+            segment.check_op(),
             Op("set", f"{_segment_prefix(segment.number)}{_SEALED_KEY}", b""),
             Op("set", f"{_segment_prefix(number)}{_START_KEY}", b""),
             Op("set", _SEGMENT_KEY, b"%d" % number),
         ]
-        if number > KEPT:
+        if number > RETAINED_SEGMENTS:
             ops += [
-                Op("delete-tree", _segment_prefix(number - KEPT)),
-                Op("delete-tree", _large_entry_prefix(number - KEPT)),
+                Op("delete-tree", _segment_prefix(number - RETAINED_SEGMENTS)),
+                Op("delete-tree", _large_entry_prefix(number - RETAINED_SEGMENTS)),
             ]
         try:
             pairs = await write(self.endpoints, encode(ops))
-        except TransactionRejected:
+        except TransactionRejectedError:
             await self._load_current_segment()
         else:
             self._segment = Segment(number, pairs[-1].modify_index)
@@ -211,7 +221,7 @@ class ConsulLog:
 
     # ---- reading
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         """Implement `ChangeLog.read_after`. The result has all later commits."""
         commits, _, _ = await self._read_since(revision)
         return commits
@@ -237,8 +247,8 @@ class ConsulLog:
         """Return the commits after `revision`, the number of the current segment, and what was read from it."""
         try:
             [segment] = await read(self.endpoints, Op("get", _SEGMENT_KEY))
-        except TransactionRejected as error:
-            raise Compacted("the log of changes is gone") from error
+        except TransactionRejectedError as error:
+            raise CompactedError("the log of changes is gone") from error
         number = newest = _segment_number(segment)
         last: _SegmentContents | None = None
         commits: list[Commit] = []
@@ -251,7 +261,7 @@ class ConsulLog:
                 raise await self._explain_missing_segment(number, revision)
             last = last or contents
             if last.newest < revision:
-                raise Compacted(f"Consul was restored from a backup: revision {revision} is gone")
+                raise CompactedError(f"Consul was restored from a backup: revision {revision} is gone")
             commits[:0] = _commits_after(contents, revision)
             if number == 1 or (contents.start or 0) <= revision:
                 return commits, newest, last
@@ -262,38 +272,38 @@ class ConsulLog:
         it."""
         try:
             await read(self.endpoints, _permission_check(_segment_prefix(number)))
-        except Unavailable as error:
+        except StoreUnavailableError as error:
             return error
-        return Compacted(f"changes after revision {revision} are no longer kept")
+        return CompactedError(f"changes after revision {revision} are no longer kept")
 
-    async def _wait_for_change(self, number: int, index: int) -> list[Pair]:
+    async def _wait_for_change(self, number: int, index: int) -> list[KvPair]:
         """Return a segment's keys once one of them is newer than `index`, or after `BLOCKING_QUERY_SECONDS` seconds.
         Raises StoreUnavailableError."""
-        path = f"{kv_path(_segment_prefix(number))}?recurse&consistent&index={index}&wait={WAIT * 1000:.0f}ms"
+        path = f"{kv_path(_segment_prefix(number))}?recurse&consistent&index={index}&wait={BLOCKING_QUERY_SECONDS * 1000:.0f}ms"
         try:
-            response = await self.endpoints.wait(path, WAIT * 1.1)
-        except CallFailed as error:
-            raise Unavailable(f"Consul did not return its changes: {error}") from error
+            response = await self.endpoints.blocking_get(path, BLOCKING_QUERY_SECONDS * 1.1)
+        except ConsulCallError as error:
+            raise StoreUnavailableError(f"Consul did not return its changes: {error}") from error
         if response.filtered:
-            raise denied(_segment_prefix(number))
+            raise access_denied_error(_segment_prefix(number))
         if response.status == 404:
             return []
         try:
             return _decode_pairs(response.body)
         except msgspec.DecodeError as error:
-            raise Unavailable(f"the answer is not from Consul: {error}") from error
+            raise StoreUnavailableError(f"the answer is not from Consul: {error}") from error
 
 
 encode_changes: Final = msgspec.msgpack.Encoder().encode
 _decode_changes: Final = msgspec.msgpack.Decoder(list[KeyChange]).decode
-_decode_pairs: Final = msgspec.json.Decoder(list[Pair]).decode
+_decode_pairs: Final = msgspec.json.Decoder(list[KvPair]).decode
 
 
-async def _read_large_entry(endpoints: Machines, number: int, name: str) -> bytes:
+async def _read_large_entry(endpoints: ConsulEndpoints, number: int, name: str) -> bytes:
     try:
         [pair] = await read(endpoints, Op("get", f"{_large_entry_prefix(number)}{name}"))
-    except TransactionRejected as error:
-        raise Compacted(f"changes of segment {number} are no longer kept") from error
+    except TransactionRejectedError as error:
+        raise CompactedError(f"changes of segment {number} are no longer kept") from error
     return pair.value or b""
 
 
@@ -307,13 +317,13 @@ def _commits_after(contents: _SegmentContents, revision: int) -> list[Commit]:
     return [events for number, events in contents.commits.items() if number > revision and events]
 
 
-def _segment_number(segment: Pair) -> int:
+def _segment_number(segment: KvPair) -> int:
     return int(segment.value or b"0")
 
 
 def _segment_prefix(number: int) -> str:
-    return f"{ROOT}log/{number:010}/"
+    return f"{ROOT_PREFIX}log/{number:010}/"
 
 
 def _large_entry_prefix(number: int) -> str:
-    return f"{ROOT}large/{number:010}/"
+    return f"{ROOT_PREFIX}large/{number:010}/"

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.storage.store.connections import Failure, failing
-from dkronpy.storage.store.consul.machines import CallFailed
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.store.connections import CallFailureKind, find_failing_endpoints
+from dkronpy.storage.store.consul.endpoints import ConsulCallError
+from dkronpy.storage.store.contract import StoreUnavailableError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.storage.store.consul.machines import Machines
+    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
 
 log = logging.getLogger(__name__)
 
@@ -32,21 +32,21 @@ class _AutopilotHealth(msgspec.Struct, rename="pascal"):
 class ConsulMembers:
     """Probes the `addresses` from the settings, and asks Consul about the health of its servers."""
 
-    def __init__(self, endpoints: Machines, addresses: Sequence[str]) -> None:
+    def __init__(self, endpoints: ConsulEndpoints, addresses: Sequence[str]) -> None:
         self._endpoints = endpoints
         self._addresses = addresses
         self._may_read_health = True
         """Whether Consul reports the health of its servers. The token needs `operator:read` for that."""
 
-    async def failing(self) -> dict[str, str]:
+    async def find_failing(self) -> dict[str, str]:
         """Implement `Store.failing_members`."""
-        faults = await failing(self._addresses, self._endpoints.trouble)
+        faults = await find_failing_endpoints(self._addresses, self._endpoints.diagnose)
         try:
             peers = msgspec.json.decode((await self._endpoints.get("status/peers")).body, type=list[str])
             if self._may_read_health and len(peers) > 1:
                 faults |= await self._find_unhealthy_servers()
-        except (CallFailed, msgspec.DecodeError) as error:
-            raise Unavailable(f"Consul does not name its servers: {error}") from error
+        except (ConsulCallError, msgspec.DecodeError) as error:
+            raise StoreUnavailableError(f"Consul does not name its servers: {error}") from error
         if len(peers) == 2:  # Consul may remove a dead server, and then calls itself healthy
             faults["servers"] = f"Consul has only two servers, {' and '.join(sorted(peers))}, and needs both"
         return faults
@@ -55,8 +55,8 @@ class ConsulMembers:
         try:
             # 429 means "not healthy". 500 may mean that the autopilot is off, so it is no reason to fail over.
             response = await self._endpoints.get("operator/autopilot/health", accepted={200, 429, 500})
-        except CallFailed as error:
-            if error.failure is not Failure.REJECTED:
+        except ConsulCallError as error:
+            if error.failure is not CallFailureKind.REJECTED:
                 raise
             log.debug("Consul does not report the health of its servers: %s", error)
             self._may_read_health = False

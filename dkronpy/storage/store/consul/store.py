@@ -10,32 +10,42 @@ from bisect import bisect_left, bisect_right
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.storage.store.connections import CommitTasks, split_machines, tls_context
-from dkronpy.storage.store.consul.log import HEAD, ConsulLog, KeyChange, Segment, encode_changes
-from dkronpy.storage.store.consul.machines import PORT, ROOT, Machines
+from dkronpy.storage.store.connections import CommitTasks, create_tls_context, parse_endpoints
+from dkronpy.storage.store.consul.endpoints import DEFAULT_PORT, ROOT_PREFIX, ConsulEndpoints
+from dkronpy.storage.store.consul.log import HEAD_KEY, ConsulLog, KeyChange, Segment, encode_changes
 from dkronpy.storage.store.consul.members import ConsulMembers
 from dkronpy.storage.store.consul.transactions import (
-    MAX_BODY,
+    MAX_REQUEST_BYTES,
+    KvPair,
     Op,
-    Pair,
-    TransactionRejected,
-    denied,
+    TransactionRejectedError,
+    access_denied_error,
     encode,
     read,
     read_tree,
     write,
 )
-from dkronpy.storage.store.contract import Conflict, Entry, Page, Put, Store, TooLarge, Unavailable, check_size, renews
+from dkronpy.storage.store.contract import (
+    CommitTooLargeError,
+    Page,
+    Put,
+    Store,
+    StoreConflictError,
+    StoreEntry,
+    StoreUnavailableError,
+    check_size,
+    is_lease_renewal,
+)
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
-from dkronpy.util.tls.outgoing import renewed_context
+from dkronpy.util.tls.outgoing import reloading_context
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
 
-_DATA_PREFIX: Final = f"{ROOT}keys/"
+_DATA_PREFIX: Final = f"{ROOT_PREFIX}keys/"
 _TRANSACTION_NUMBER_LIMIT: Final = 1 << 52
 """Transaction numbers stay below this limit, because Consul reads JSON numbers as floats."""
 _MAX_COMMIT_ATTEMPTS: Final = 50
@@ -47,7 +57,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
-        self._addresses, self._tls = split_machines(access, "Consul", PORT)
+        self._addresses, self._tls = parse_endpoints(access, "Consul", DEFAULT_PORT)
         if access.user:
             raise ValueError("Consul has tokens but no users: give the token as backend-password, no backend-username")
         self._commits = CommitTasks()
@@ -56,22 +66,22 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         """The newest revision of this store's own commits."""
 
     async def _connect(self, cleanup: AsyncExitStack) -> ConsulLog:
-        tls = tls_context("Consul", self._access, renewed_context) if self._tls else None
-        endpoints = Machines(self._addresses, tls=tls, token=self._access.password, seconds=self._access.timeout)
+        tls = create_tls_context("Consul", self._access, reloading_context) if self._tls else None
+        endpoints = ConsulEndpoints(self._addresses, tls=tls, token=self._access.password, seconds=self._access.timeout)
         cleanup.push_async_callback(endpoints.close)
         await endpoints.check_version()
         log = ConsulLog(endpoints)
         await log.open()
         self._members = ConsulMembers(endpoints, self._addresses)
-        self._watches = Watches(log, self._access.patience)
+        self._watches = Watches(log, self._access.resume_timeout)
         cleanup.push_async_callback(lambda: self._watches.close(self._written_revision, self._access.timeout))
         cleanup.push_async_callback(self._commits.finish)
         return log
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         try:
             pairs = await read(self._require_open().endpoints, Op("get", _DATA_PREFIX + key))
-        except TransactionRejected:  # the key does not exist
+        except TransactionRejectedError:  # the key does not exist
             return None
         return _to_entry(pairs[0])
 
@@ -79,8 +89,8 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         log = self._require_open()
         while True:
             try:
-                head, *pairs = await read_tree(log.endpoints, Op("get", HEAD), prefix=_DATA_PREFIX + prefix)
-            except TransactionRejected:
+                head, *pairs = await read_tree(log.endpoints, Op("get", HEAD_KEY), prefix=_DATA_PREFIX + prefix)
+            except TransactionRejectedError:
                 # The head key is missing, so the store's keys were deleted. Opening the log creates it again.
                 await log.open()
                 continue
@@ -98,7 +108,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
 
     async def failing_members(self) -> dict[str, str]:
         self._require_open()
-        return await self._members.failing()
+        return await self._members.find_failing()
 
     async def _transact(self, log: ConsulLog, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         guarded = {guard.key: guard.revision for guard in guards}
@@ -106,7 +116,7 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
         unguarded_deletes = [op.key for op in operations if not isinstance(op, Put) and op.key not in guarded]
         reason = ""
         for _ in range(_MAX_COMMIT_ATTEMPTS):
-            segment = await log.current()
+            segment = await log.current_segment()
             revisions = guarded | await _read_revisions(log.endpoints, unguarded_deletes)
             self._transaction_number = (self._transaction_number + 1) % _TRANSACTION_NUMBER_LIMIT
             transaction = _ConsulTransaction(
@@ -114,23 +124,23 @@ class ConsulStore(ChangeLogStore[ConsulLog]):
             )
             body, size = await transaction.build_request(log, segment)
             try:
-                pairs = await write(log.endpoints, body, first=renews(operations))
-            except TransactionRejected as error:
+                pairs = await write(log.endpoints, body, priority=is_lease_renewal(operations))
+            except TransactionRejectedError as error:
                 failed_guard = transaction.first_failed_guard(problem.op_index for problem in error.problems)
                 if failed_guard is not None:
-                    raise Conflict(guards[failed_guard].key) from None
+                    raise StoreConflictError(guards[failed_guard].key) from None
                 reason = str(error)
                 # Either the segment was sealed, or another commit changed a key that was read above.
                 await log.refresh(segment)
             else:
-                revision = next((pair.modify_index for pair in pairs if pair.key == HEAD), None)
+                revision = next((pair.modify_index for pair in pairs if pair.key == HEAD_KEY), None)
                 if revision is None:
-                    raise denied(HEAD)
+                    raise access_denied_error(HEAD_KEY)
                 if size is not None:
                     self._written_revision = max(self._written_revision, revision)
-                    await log.added(segment, size)
+                    await log.count_entry(segment, size)
                 return revision
-        raise Unavailable(f"Consul rejected a commit {_MAX_COMMIT_ATTEMPTS} times: {reason}")
+        raise StoreUnavailableError(f"Consul rejected a commit {_MAX_COMMIT_ATTEMPTS} times: {reason}")
 
 
 def create(options: StoreOptions) -> Store:
@@ -192,14 +202,16 @@ class _ConsulTransaction:
         request, write it separately first. Raises CommitTooLargeError, and StoreUnavailableError if that write
         fails."""
         if not self._changes:
-            return encode([*self._ops, Op("get", HEAD)]), None
+            return encode([*self._ops, Op("get", HEAD_KEY)]), None
         changes = encode_changes(self._changes)
-        ops = [*self._ops, segment.check(), Op("set", HEAD, self._name.encode())]
-        body = encode([*ops, segment.entry(self._name, changes)])
-        if len(body) > MAX_BODY:
-            body = encode([*ops, segment.entry(self._name, b"")])
-            if len(body) > MAX_BODY:
-                raise TooLarge(f"Consul accepts at most {MAX_BODY} bytes in one request; this commit has {len(body)}")
+        ops = [*self._ops, segment.check_op(), Op("set", HEAD_KEY, self._name.encode())]
+        body = encode([*ops, segment.append_op(self._name, changes)])
+        if len(body) > MAX_REQUEST_BYTES:
+            body = encode([*ops, segment.append_op(self._name, b"")])
+            if len(body) > MAX_REQUEST_BYTES:
+                raise CommitTooLargeError(
+                    f"Consul accepts at most {MAX_REQUEST_BYTES} bytes in one request; this commit has {len(body)}"
+                )
             await log.write_large(segment, self._name, changes)
         return body, len(changes)
 
@@ -211,14 +223,14 @@ def _revision_check(key: str, revision: int) -> Op:
     return Op("check-not-exists", _DATA_PREFIX + key)
 
 
-async def _read_revisions(endpoints: Machines, keys: Sequence[str]) -> dict[str, int]:
+async def _read_revisions(endpoints: ConsulEndpoints, keys: Sequence[str]) -> dict[str, int]:
     """Return the revision of each key, or 0 if the key is absent."""
     revisions = dict.fromkeys(keys, 0)
     present = list(keys)
     while present:
         try:
             pairs = await read(endpoints, *(Op("get", _DATA_PREFIX + key) for key in present))
-        except TransactionRejected as error:
+        except TransactionRejectedError as error:
             # One absent key fails the whole read, so the read is repeated without the absent keys.
             missing = {problem.op_index for problem in error.problems}
             present = [key for number, key in enumerate(present) if number not in missing]
@@ -227,9 +239,9 @@ async def _read_revisions(endpoints: Machines, keys: Sequence[str]) -> dict[str,
     return revisions
 
 
-def _key(pair: Pair) -> str:
+def _key(pair: KvPair) -> str:
     return pair.key
 
 
-def _to_entry(pair: Pair) -> Entry:
-    return Entry(pair.key[len(_DATA_PREFIX) :], pair.value or b"", pair.modify_index)
+def _to_entry(pair: KvPair) -> StoreEntry:
+    return StoreEntry(pair.key[len(_DATA_PREFIX) :], pair.value or b"", pair.modify_index)

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.storage.store.connections import Failure
-from dkronpy.storage.store.consul.machines import NEEDED, CallFailed, kv_path
-from dkronpy.storage.store.contract import OutcomeUnknown, StoreFull, Unavailable
+from dkronpy.storage.store.connections import CallFailureKind
+from dkronpy.storage.store.consul.endpoints import PERMISSION_HINT, ConsulCallError, kv_path
+from dkronpy.storage.store.contract import OutcomeUnknownError, StoreFullError, StoreUnavailableError
 
 if TYPE_CHECKING:
-    from dkronpy.storage.store.consul.machines import Machines
+    from dkronpy.storage.store.consul.endpoints import ConsulEndpoints
 
-MAX_BODY: Final = 512 * 1024
+MAX_REQUEST_BYTES: Final = 512 * 1024
 """Consul's limit for a request: `txn_max_req_len`, or `kv_max_value_size` in older versions."""
 
 _TRANSACTION_STATUSES: Final = frozenset({200, 409})
@@ -35,7 +35,7 @@ class Op(msgspec.Struct, omit_defaults=True, rename="pascal"):
     index: int = 0
 
 
-class Pair(msgspec.Struct, rename="pascal"):
+class KvPair(msgspec.Struct, rename="pascal"):
     """A key with its value and the revision of its last change."""
 
     key: str
@@ -48,10 +48,10 @@ class _TxnOperation(msgspec.Struct, rename={"op": "KV"}):
 
 
 class _TxnResult(msgspec.Struct, rename={"pair": "KV"}):
-    pair: Pair
+    pair: KvPair
 
 
-class Problem(msgspec.Struct, rename="pascal"):
+class OperationFailure(msgspec.Struct, rename="pascal"):
     """The reason why Consul rejected the operation at `op_index` of a transaction. `what` is Consul's message."""
 
     op_index: int
@@ -60,13 +60,13 @@ class Problem(msgspec.Struct, rename="pascal"):
 
 class _TxnResponse(msgspec.Struct, rename="pascal"):
     results: list[_TxnResult] | None = None
-    errors: list[Problem] | None = None
+    errors: list[OperationFailure] | None = None
 
 
-class TransactionRejected(Exception):
+class TransactionRejectedError(Exception):
     """Consul rejected the transaction and wrote nothing."""
 
-    def __init__(self, problems: Sequence[Problem]) -> None:
+    def __init__(self, problems: Sequence[OperationFailure]) -> None:
         super().__init__("; ".join(problem.what for problem in problems))
         self.problems = problems
 
@@ -80,26 +80,26 @@ def encode(ops: Sequence[Op]) -> bytes:
     return _encode([_TxnOperation(op) for op in ops])
 
 
-async def write(endpoints: Machines, body: bytes, *, first: bool = False) -> list[Pair]:
+async def write(endpoints: ConsulEndpoints, body: bytes, *, priority: bool = False) -> list[KvPair]:
     """Send a transaction and return the results of its operations. With `priority`, don't wait for other calls. Raises
     TransactionRejectedError, StoreFullError, StoreUnavailableError or OutcomeUnknownError."""
     try:
-        response = await endpoints.write("txn", body, accepted=_TRANSACTION_STATUSES, first=first)
-    except CallFailed as error:
-        if error.failure is Failure.UNKNOWN:
-            raise OutcomeUnknown(f"Consul did not answer a commit: {error}") from error
-        if error.failure is Failure.FULL:
-            raise StoreFull(f"the disk of Consul's leader is full: free some space there ({error})") from error
-        raise Unavailable(f"Consul rejected a commit: {error}") from error
+        response = await endpoints.write("txn", body, accepted=_TRANSACTION_STATUSES, priority=priority)
+    except ConsulCallError as error:
+        if error.failure is CallFailureKind.UNKNOWN:
+            raise OutcomeUnknownError(f"Consul did not answer a commit: {error}") from error
+        if error.failure is CallFailureKind.FULL:
+            raise StoreFullError(f"the disk of Consul's leader is full: free some space there ({error})") from error
+        raise StoreUnavailableError(f"Consul rejected a commit: {error}") from error
     return _parse_results(response.body)
 
 
-def denied(key: str) -> Unavailable:
+def access_denied_error(key: str) -> StoreUnavailableError:
     """Return the error for a key that Consul leaves out because the token may not read it."""
-    return Unavailable(f"Consul denied access to {key!r}; {NEEDED}")
+    return StoreUnavailableError(f"Consul denied access to {key!r}; {PERMISSION_HINT}")
 
 
-async def read(endpoints: Machines, *ops: Op) -> list[Pair]:
+async def read(endpoints: ConsulEndpoints, *ops: Op) -> list[KvPair]:
     """Send a read-only transaction, which sees one consistent state. The `get` operations must come first in `ops`.
     Raises TransactionRejectedError or StoreUnavailableError.
 
@@ -107,17 +107,17 @@ async def read(endpoints: Machines, *ops: Op) -> list[Pair]:
     prefix."""
     try:
         response = await endpoints.read("txn?consistent", encode(ops), accepted=_TRANSACTION_STATUSES)
-    except CallFailed as error:
-        what = "rejected" if error.failure is Failure.REJECTED else "did not answer"
-        raise Unavailable(f"Consul {what} a read: {error}") from error
+    except ConsulCallError as error:
+        what = "rejected" if error.failure is CallFailureKind.REJECTED else "did not answer"
+        raise StoreUnavailableError(f"Consul {what} a read: {error}") from error
     pairs = _parse_results(response.body, ops)
     for number, op in enumerate(ops):
         if op.verb == "get" and (number >= len(pairs) or pairs[number].key != op.key):
-            raise denied(op.key)
+            raise access_denied_error(op.key)
     return pairs
 
 
-async def read_tree(endpoints: Machines, *gets: Op, prefix: str) -> list[Pair]:
+async def read_tree(endpoints: ConsulEndpoints, *gets: Op, prefix: str) -> list[KvPair]:
     """Return the results of `gets`, then all keys that start with `prefix`. Raises TransactionRejectedError, and
     StoreUnavailableError if the token may not read all of these keys, because the hidden keys would appear deleted."""
     pairs = await read(endpoints, *gets, Op("get-tree", prefix))
@@ -126,23 +126,23 @@ async def read_tree(endpoints: Machines, *gets: Op, prefix: str) -> list[Pair]:
     folder = url_safe[0] if url_safe else ""
     try:
         names = await endpoints.get(f"{kv_path(folder)}?keys&separator=/&consistent", accepted=_LISTING_STATUSES)
-    except CallFailed as error:
-        raise Unavailable(f"Consul did not answer a read: {error}") from error
+    except ConsulCallError as error:
+        raise StoreUnavailableError(f"Consul did not answer a read: {error}") from error
     if names.filtered:
-        raise denied(folder)
+        raise access_denied_error(folder)
     return pairs
 
 
-def _parse_results(body: bytes, ops: Sequence[Op] = ()) -> list[Pair]:
+def _parse_results(body: bytes, ops: Sequence[Op] = ()) -> list[KvPair]:
     """Return the results in a transaction's response. `ops` only serves to name the key if access is denied."""
     try:
         outcome = _decode(body)
     except msgspec.DecodeError as error:
-        raise Unavailable(f"the answer is not from Consul: {error}") from error
+        raise StoreUnavailableError(f"the answer is not from Consul: {error}") from error
     if outcome.errors:
         for error in outcome.errors:
             if "Permission denied" in error.what:
                 key = f" to {ops[error.op_index].key!r}" if ops else ""
-                raise Unavailable(f"Consul denied access{key}: {error.what}; {NEEDED}")
-        raise TransactionRejected(outcome.errors)
+                raise StoreUnavailableError(f"Consul denied access{key}: {error.what}; {PERMISSION_HINT}")
+        raise TransactionRejectedError(outcome.errors)
     return [result.pair for result in outcome.results or ()]

@@ -20,30 +20,30 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.storage.store.contract import (
-    Conflict,
+    CommitTooLargeError,
     Delete,
-    Event,
     Guard,
     Operation,
     Put,
-    TooLarge,
+    StoreConflictError,
+    StoreEvent,
     check_size,
     operation_bytes,
 )
 
-PLACES: Final = 128
+REVISIONS_PER_TRANSACTION: Final = 128
 """The number of revisions that are reserved for one transaction. A transaction always has fewer items."""
-RING: Final = 8192
-FORMAT: Final = 1
+LOG_RING_SLOTS: Final = 8192
+FORMAT_VERSION: Final = 1
 """The version of the table's format, kept in the head."""
-MAX_KEY: Final = 1000
+MAX_KEY_BYTES: Final = 1000
 """DynamoDB allows 1,024 bytes in a sort key, and the range of a listing needs a few of them."""
-MAX_ITEMS: Final = 100
+MAX_TRANSACTION_ITEMS: Final = 100
 """DynamoDB's limit for one transaction."""
 MAX_BATCH_BYTES: Final = 300_000
 """The size of all keys and values in one transaction. One log item holds them all, and an item may have 400 kB."""
 
-HEAD: Final[Mapping[str, Any]] = {"p": {"S": "head"}, "k": {"B": b"head"}}
+HEAD_KEY: Final[Mapping[str, Any]] = {"p": {"S": "head"}, "k": {"B": b"head"}}
 _CONTENTION_CODES: Final = frozenset({"TransactionConflict", "ThrottlingError", "ProvisionedThroughputExceeded"})
 _FAILED_CONDITION_CODE: Final = "ConditionalCheckFailed"
 
@@ -54,14 +54,14 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 _decode: Final = msgspec.msgpack.Decoder(list[_LoggedChange]).decode
 
 
-def number(revision: int) -> int:
+def transaction_number(revision: int) -> int:
     """Return the number of a revision's transaction; the first is 1."""
-    return revision // PLACES
+    return revision // REVISIONS_PER_TRANSACTION
 
 
-def slot(transaction: int) -> Item:
+def log_item_key(transaction: int) -> Item:
     """Return the key of a transaction's item in the log."""
-    return {"p": {"S": "log"}, "k": {"B": (transaction % RING).to_bytes(4, "big")}}
+    return {"p": {"S": "log"}, "k": {"B": (transaction % LOG_RING_SLOTS).to_bytes(4, "big")}}
 
 
 def sort_key(key: str) -> bytes:
@@ -80,11 +80,11 @@ def revision_of(item: Item | None) -> int:
     return int(item["r"]["N"]) if item else 0
 
 
-def logged(item: Item) -> list[tuple[Event, ...]]:
+def decode_log_item(item: Item) -> list[tuple[StoreEvent, ...]]:
     """Return the commits of a transaction, from its item in the log."""
-    commits: dict[int, list[Event]] = {}
+    commits: dict[int, list[StoreEvent]] = {}
     for key, value, revision in _decode(item["e"]["B"]):
-        commits.setdefault(revision, []).append(Event(key, value, revision))
+        commits.setdefault(revision, []).append(StoreEvent(key, value, revision))
     return [tuple(events) for events in commits.values()]
 
 
@@ -118,10 +118,12 @@ class WaitingCommit:
         for operation in operations:
             self.parts.setdefault(operation.key, _KeyPart([])).operation = operation
         for key in self.parts:
-            if len(key.encode()) > MAX_KEY:
-                raise TooLarge(f"DynamoDB keys can have at most {MAX_KEY} bytes; {key[:40]!r}... is longer")
+            if len(key.encode()) > MAX_KEY_BYTES:
+                raise CommitTooLargeError(
+                    f"DynamoDB keys can have at most {MAX_KEY_BYTES} bytes; {key[:40]!r}... is longer"
+                )
 
-    def deletes(self, key: str) -> bool:
+    def deletes_existing(self, key: str) -> bool:
         """Return whether the commit deletes a key that exists, as far as this process knows. DynamoDB doesn't report
         whether a deletion changed anything. So the transaction requires that the key exists, and is retried if it
         doesn't."""
@@ -130,12 +132,12 @@ class WaitingCommit:
             return False
         return 0 not in part.required if part.required else key not in self._absent
 
-    def found(self, actual: Mapping[str, int]) -> Conflict | None:
+    def find_conflict(self, actual: Mapping[str, int]) -> StoreConflictError | None:
         """Return the conflict if a guard of this commit failed. `actual` holds the true revisions of the keys whose
         conditions failed. If no guard failed, remember which keys exist for the next attempt, and return None."""
         for guard in self.guards:
             if actual.get(guard.key, guard.revision) != guard.revision:
-                return Conflict(guard.key)
+                return StoreConflictError(guard.key)
         for key in self.parts.keys() & actual.keys():
             if actual[key]:
                 self._absent.discard(key)
@@ -144,7 +146,7 @@ class WaitingCommit:
         return None
 
 
-class Attempt:
+class TransactionAttempt:
     """One attempt to write a batch of commits as a transaction. It expects the head to be at the revision `before` and
     moves the head to `revision`. `revisions` has the revision of each commit, in order."""
 
@@ -154,18 +156,18 @@ class Attempt:
         self.before = before
         self.revision = before
         self.revisions: list[int] = []
-        self.events: list[tuple[Event, ...]] = []
-        self.doubtful = False
+        self.events: list[tuple[StoreEvent, ...]] = []
+        self.may_be_written = False
         """Whether DynamoDB may have carried out the transaction without this process knowing."""
         self._parts = parts
         for commit in commits:
-            events: list[Event] = []
-            revision = (number(before) + 1) * PLACES + len(self.events)
+            events: list[StoreEvent] = []
+            revision = (transaction_number(before) + 1) * REVISIONS_PER_TRANSACTION + len(self.events)
             for operation in commit.operations:
                 if isinstance(operation, Put):
-                    events.append(Event(operation.key, operation.value, revision))
-                elif commit.deletes(operation.key):
-                    events.append(Event(operation.key, None, revision))
+                    events.append(StoreEvent(operation.key, operation.value, revision))
+                elif commit.deletes_existing(operation.key):
+                    events.append(StoreEvent(operation.key, None, revision))
             if events:
                 self.events.append(tuple(events))
                 self.revision = revision
@@ -180,13 +182,13 @@ class Attempt:
 
     @property
     def number(self) -> int:
-        return number(self.revision)
+        return transaction_number(self.revision)
 
     def items(self, table: str) -> list[Item]:
         """Return the transaction's items in DynamoDB's form."""
         return [{kind: {"TableName": table, **fields}} for kind, fields in self._items]
 
-    def found(self, reasons: Sequence[Item]) -> tuple[int | None, dict[str, int], bool]:
+    def parse_cancellation(self, reasons: Sequence[Item]) -> tuple[int | None, dict[str, int], bool]:
         """Return why DynamoDB cancelled the transaction: the head's revision if it was not the expected one, the
         revisions of the keys whose conditions failed, and whether other transactions interfered."""
         failed = [reason.get("Code") == _FAILED_CONDITION_CODE for reason in reasons]
@@ -206,10 +208,10 @@ class Attempt:
             "ReturnValuesOnConditionCheckFailure": "ALL_OLD",
         }
         if not self.events:
-            return [("ConditionCheck", {"Key": HEAD, **expected})]
+            return [("ConditionCheck", {"Key": HEAD_KEY, **expected})]
         revision = {"N": str(self.revision)}
         changes = [(event.key, event.value, event.revision) for events in self.events for event in events]
-        entry = {**slot(self.number), "r": revision, "i": {"S": self.token}, "e": {"B": _encode(changes)}}
+        entry = {**log_item_key(self.number), "r": revision, "i": {"S": self.token}, "e": {"B": _encode(changes)}}
         return [("Put", {"Item": head_item(self.revision), **expected}), ("Put", {"Item": entry})]
 
     def _build_item(self, commit: WaitingCommit, key: str) -> tuple[str, Item]:
@@ -219,7 +221,7 @@ class Attempt:
         ]
         values: Item = {f":r{n}": {"N": str(revision)} for n, revision in enumerate(part.required) if revision}
         if isinstance(part.operation, Delete) and not conditions:
-            conditions = ["attribute_exists(r)" if commit.deletes(key) else "attribute_not_exists(r)"]
+            conditions = ["attribute_exists(r)" if commit.deletes_existing(key) else "attribute_not_exists(r)"]
         fields: Item = {}
         if conditions:
             fields["ConditionExpression"] = " AND ".join(conditions)
@@ -229,15 +231,15 @@ class Attempt:
         if isinstance(part.operation, Put):
             value = {"v": {"B": part.operation.value}, "r": {"N": str(self._written[key])}}
             return "Put", {"Item": {**item_key(key), **value}, **fields}
-        return "Delete" if commit.deletes(key) else "ConditionCheck", {"Key": item_key(key), **fields}
+        return "Delete" if commit.deletes_existing(key) else "ConditionCheck", {"Key": item_key(key), **fields}
 
 
 def head_item(revision: int) -> Item:
     """Return the head's item for a revision."""
-    return {**HEAD, "r": {"N": str(revision)}, "f": {"N": str(FORMAT)}}
+    return {**HEAD_KEY, "r": {"N": str(revision)}, "f": {"N": str(FORMAT_VERSION)}}
 
 
-class Batch:
+class CommitBatch:
     """Commits of one process that can share a transaction."""
 
     def __init__(self) -> None:
@@ -249,7 +251,7 @@ class Batch:
         """Add a commit if there is room and it has no key in common with the others, because DynamoDB accepts a key
         only once in a transaction. Commits may share a guard on a key that none of them writes."""
         # Two items of the transaction are reserved for the head and the log.
-        if len(self._parts.keys() | commit.parts.keys()) > MAX_ITEMS - 2 or (
+        if len(self._parts.keys() | commit.parts.keys()) > MAX_TRANSACTION_ITEMS - 2 or (
             self.commits and self._size + commit.size > MAX_BATCH_BYTES
         ):
             return False
@@ -262,14 +264,14 @@ class Batch:
         self._size += commit.size
         return True
 
-    def attempt(self, before: int) -> Attempt:
+    def build_attempt(self, before: int) -> TransactionAttempt:
         """Return a transaction for these commits that follows revision `before`."""
-        return Attempt(self.commits, [*self._parts], before)
+        return TransactionAttempt(self.commits, [*self._parts], before)
 
-    def drop(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, Conflict]]:
+    def drop_conflicting(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, StoreConflictError]]:
         """Remove and return the commits that can't be written. `found` holds the true revisions of the keys whose
         conditions failed."""
-        outcomes = [(commit, commit.found(actual)) for commit in self.commits]
+        outcomes = [(commit, commit.find_conflict(actual)) for commit in self.commits]
         kept = [commit for commit, conflict in outcomes if conflict is None]
         self.commits = []
         self._parts = {}

@@ -28,10 +28,10 @@ from botocore.exceptions import (
 )
 
 from dkronpy import __version__
-from dkronpy.storage.store.connections import Failure, tls_context
-from dkronpy.storage.store.contract import Unavailable
-from dkronpy.util.files.text import version_of
-from dkronpy.util.threads import Glance
+from dkronpy.storage.store.connections import CallFailureKind, create_tls_context
+from dkronpy.storage.store.contract import StoreUnavailableError
+from dkronpy.util.files.text import file_version
+from dkronpy.util.threads import StallSafeReader
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -42,7 +42,7 @@ log = logging.getLogger(__name__)
 
 # ---- Parses the address of a DynamoDB table, and classifies the errors of requests.
 
-TABLE: Final = "dkron"
+DEFAULT_TABLE_NAME: Final = "dkron"
 
 _REGION_PATTERN: Final = re.compile(r"[a-z]{2,}(-[a-z]+)+-\d+")
 _AWS_HOST_PATTERN: Final = re.compile(
@@ -64,7 +64,7 @@ _ACCESS_DENIED_CODES: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class TableAddress:
     """The address of a table. `endpoint` is the URL of the service, if it is not the region's own."""
 
     region: str | None
@@ -75,14 +75,14 @@ class Place:
         return f"{self.endpoint or self.region}/{self.table}"
 
 
-def parse_place(text: str) -> Place:
+def parse_table_address(text: str) -> TableAddress:
     """Parse `REGION/TABLE`, `https://HOST/TABLE` or `HOST:PORT/TABLE`; the table is optional in each. Raises
     ValueError."""
     invalid_address = ValueError(f"{text!r} is not a DynamoDB table: write REGION/TABLE, or https://HOST:PORT/TABLE")
     if "://" not in text:
         first, _, table = text.partition("/")
         if _REGION_PATTERN.fullmatch(first):
-            address = Place(first, None, table or TABLE)
+            address = TableAddress(first, None, table or DEFAULT_TABLE_NAME)
             if not _TABLE_NAME_PATTERN.fullmatch(address.table):
                 raise invalid_address
             return address
@@ -94,19 +94,19 @@ def parse_place(text: str) -> Place:
         port = url.port
     except ValueError:
         raise invalid_address from None
-    table = url.path.strip("/") or TABLE
+    table = url.path.strip("/") or DEFAULT_TABLE_NAME
     if url.scheme not in ("http", "https") or not url.hostname or port == 0 or not _TABLE_NAME_PATTERN.fullmatch(table):
         raise invalid_address
     aws_host = _AWS_HOST_PATTERN.fullmatch(url.hostname)
-    return Place(aws_host[1] if aws_host else None, f"{url.scheme}://{url.netloc}", table)
+    return TableAddress(aws_host[1] if aws_host else None, f"{url.scheme}://{url.netloc}", table)
 
 
-class Failed(Exception):
+class DynamoDbError(Exception):
     """DynamoDB did not answer a request, or answered with an error. `cancelled` is true if it refused a transaction."""
 
     def __init__(self, error: BotoCoreError | ClientError) -> None:
-        super().__init__(message(error))
-        self.failure = failure(error)
+        super().__init__(describe_error(error))
+        self.failure = classify_error(error)
         self.code = _error_code(error)
         self.cancelled = self.code == "TransactionCanceledException"
         self.reasons: Sequence[dict[str, Any]] = ()
@@ -115,22 +115,22 @@ class Failed(Exception):
             self.reasons = error.response.get("CancellationReasons", ())
 
 
-def failure(error: BotoCoreError | ClientError) -> Failure:
+def classify_error(error: BotoCoreError | ClientError) -> CallFailureKind:
     """Return what `error` means for the caller."""
     if isinstance(error, ClientError):
         if _error_code(error) in _BUSY_CODES:
-            return Failure.RETRY
+            return CallFailureKind.RETRY
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
-        return Failure.UNKNOWN if status >= 500 else Failure.REJECTED
+        return CallFailureKind.UNKNOWN if status >= 500 else CallFailureKind.REJECTED
     if isinstance(error, EndpointConnectionError):  # botocore also raises this when a connection breaks
         unsent = isinstance(error.kwargs.get("error"), ClientConnectorError | socket.gaierror)
-        return Failure.RETRY if unsent else Failure.UNKNOWN
+        return CallFailureKind.RETRY if unsent else CallFailureKind.UNKNOWN
     if isinstance(error, ConnectTimeoutError | ProxyConnectionError | SSLError):
-        return Failure.RETRY
-    return Failure.UNKNOWN if isinstance(error, HTTPClientError) else Failure.REJECTED
+        return CallFailureKind.RETRY
+    return CallFailureKind.UNKNOWN if isinstance(error, HTTPClientError) else CallFailureKind.REJECTED
 
 
-def message(error: BotoCoreError | ClientError) -> str:
+def describe_error(error: BotoCoreError | ClientError) -> str:
     """Return the error's text, with a hint on how to fix it if there is one."""
     text = str(error)
     if _error_code(error) == "ExpiredTokenException":
@@ -160,16 +160,18 @@ def _load_service_data() -> Any:
     return AioSession().get_component("data_loader")
 
 
-class Client:
+class DynamoDbClient:
     """A client that replaces its connections when the files with credentials or certificates change. botocore itself
     reads them only once."""
 
-    def __init__(self, address: Place, access: StoreAccess) -> None:
+    def __init__(self, address: TableAddress, access: StoreAccess) -> None:
         self._address = address
         self._access = access
         self._pool: _BotoPool | None = None
         self._files = _credential_files(access)
-        self._file_versions = Glance("the files of DynamoDB", lambda: [version_of(file) for file in self._files])
+        self._file_versions = StallSafeReader(
+            "the files of DynamoDB", lambda: [file_version(file) for file in self._files]
+        )
         self._loaded_versions: object = None
         """The versions of the files when they were last read."""
         self._renewal: asyncio.Task[None] | None = None
@@ -190,7 +192,7 @@ class Client:
     async def call(self, method: str, **arguments: Any) -> Any:
         """Send one request. Raises DynamoDbError, and StoreUnavailableError once the client is closed."""
         if self._pool is None:
-            raise Unavailable("the store is closed")
+            raise StoreUnavailableError("the store is closed")
         if (self._renewal is None or self._renewal.done()) and self._file_versions() != self._loaded_versions:
             self._renewal = asyncio.create_task(self._renew(self._pool))
         return await self._pool.call(method, **arguments)
@@ -200,7 +202,7 @@ class Client:
         self._loaded_versions = self._file_versions()
         try:
             self._pool = await self._connect()
-        except (Failed, Unavailable, OSError, ValueError) as error:
+        except (DynamoDbError, StoreUnavailableError, OSError, ValueError) as error:
             log.warning("DynamoDB's credentials or certificates have changed, but can't be used: %s", error)
         else:
             log.info("using the renewed credentials and certificates for DynamoDB")
@@ -211,7 +213,7 @@ class Client:
         used."""
         ca, cert, key = self._access.tls_files
         if any(self._access.tls_files):
-            await asyncio.to_thread(tls_context, "DynamoDB", self._access)  # checks the files
+            await asyncio.to_thread(create_tls_context, "DynamoDB", self._access)  # checks the files
         config = AioConfig(
             client_cert=None if cert is None or key is None else (str(cert), str(key)),
             connect_timeout=self._access.timeout,
@@ -239,7 +241,7 @@ class Client:
                 )
             )
         except BotoCoreError as error:
-            raise Failed(error) from error
+            raise DynamoDbError(error) from error
         return _BotoPool(client, resources)
 
 
@@ -258,7 +260,7 @@ class _BotoPool:
         try:
             return await call
         except (BotoCoreError, ClientError) as error:
-            raise Failed(error) from error
+            raise DynamoDbError(error) from error
 
     async def close(self) -> None:
         await asyncio.gather(*self._calls, return_exceptions=True)

@@ -11,10 +11,10 @@ from contextlib import AsyncExitStack, suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.storage.store.contract import Compacted, Entry, Page, Store
-from dkronpy.storage.store.dynamodb.batch import WaitingCommit, number, sort_key
-from dkronpy.storage.store.dynamodb.client import parse_place
-from dkronpy.storage.store.dynamodb.table import Table
+from dkronpy.storage.store.contract import CompactedError, Page, Store, StoreEntry
+from dkronpy.storage.store.dynamodb.batch import WaitingCommit, sort_key, transaction_number
+from dkronpy.storage.store.dynamodb.client import parse_table_address
+from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Sequence
 
     from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
-    from dkronpy.storage.store.dynamodb.batch import Attempt
+    from dkronpy.storage.store.dynamodb.batch import TransactionAttempt
     from dkronpy.storage.store.watches import Commit
 
 
-BUSY: Final = 0.05
+MIN_POLL_INTERVAL_SECONDS: Final = 0.05
 """The time until the next poll after a poll has found changes."""
-IDLE: Final = 0.25
+MAX_POLL_INTERVAL_SECONDS: Final = 0.25
 _POLL_GROWTH_FACTOR: Final = 1.3
 """The factor by which the time between polls grows while they find nothing."""
 
@@ -37,25 +37,27 @@ _POLL_GROWTH_FACTOR: Final = 1.3
 class TableLog:
     """The `ChangeLog` of a table. It polls the head, but delivers this process's own commits without polling."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: DynamoDbTable) -> None:
         self._table = table
         self._is_following = False
         self._own_transactions: dict[int, Sequence[Commit]] = {}
         """This process's transactions that `follow` has not yielded yet, by transaction number."""
         self._wake = asyncio.Event()
 
-    def committed(self, attempt: Attempt) -> None:
+    def add_own_transaction(self, attempt: TransactionAttempt) -> None:
         """Queue a transaction that this process has written for delivery to the watches."""
         if self._is_following:
             self._own_transactions[attempt.number] = attempt.events
             self._wake.set()
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         """Implement `ChangeLog.read_after`. Reading starts at the transaction of `revision`, which may hold later
         commits."""
-        newest = await self._table.newest()
-        _check_not_restored(number(revision), number(newest))
-        async for commits, _ in self._table.changes(max(number(revision), 1), number(newest)):
+        newest = await self._table.read_revision()
+        _check_not_restored(transaction_number(revision), transaction_number(newest))
+        async for commits, _ in self._table.read_changes(
+            max(transaction_number(revision), 1), transaction_number(newest)
+        ):
             if newer := [events for events in commits if events[0].revision > revision]:
                 return newer
         return ()
@@ -63,8 +65,8 @@ class TableLog:
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit], None]:
         """Implement `ChangeLog.follow`."""
         clock = asyncio.get_running_loop().time
-        next_transaction = max(number(revision), 1)
-        delay, due = BUSY, clock()
+        next_transaction = max(transaction_number(revision), 1)
+        delay, due = MIN_POLL_INTERVAL_SECONDS, clock()
         self._is_following = True
         try:
             while True:
@@ -75,10 +77,14 @@ class TableLog:
                 if own:
                     yield own
                 elif self._own_transactions or clock() >= due:  # other servers' transactions came in between
-                    newest = number(await self._table.newest())
+                    newest = transaction_number(await self._table.read_revision())
                     _check_not_restored(next_transaction - 1, newest)
-                    delay = BUSY if next_transaction <= newest else min(delay * _POLL_GROWTH_FACTOR, IDLE)
-                    async for commits, last in self._table.changes(next_transaction, newest):
+                    delay = (
+                        MIN_POLL_INTERVAL_SECONDS
+                        if next_transaction <= newest
+                        else min(delay * _POLL_GROWTH_FACTOR, MAX_POLL_INTERVAL_SECONDS)
+                    )
+                    async for commits, last in self._table.read_changes(next_transaction, newest):
                         next_transaction = last + 1
                         yield [events for events in commits if events[0].revision > revision]
                     for transaction in [
@@ -101,7 +107,7 @@ def _check_not_restored(read: int, newest: int) -> None:
     """Raise CompactedError if the table has fewer transactions than were already read: it was restored from a
     backup."""
     if newest < read:
-        raise Compacted(f"the table was restored from a backup: transaction {read} is gone")
+        raise CompactedError(f"the table was restored from a backup: transaction {read} is gone")
 
 
 _MAX_PARALLEL_READS: Final = 8
@@ -115,30 +121,30 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
-        if len(access.machines) != 1:
+        if len(access.endpoints) != 1:
             raise ValueError("DynamoDB has one address: give one REGION/TABLE, or https://HOST:PORT/TABLE")
         if bool(access.user) != bool(access.password):
             raise ValueError("DynamoDB needs an access key and its secret: give both backend-username and -password")
-        self._address = parse_place(access.machines[0])
+        self._address = parse_table_address(access.endpoints[0])
 
     async def _connect(self, cleanup: AsyncExitStack) -> TransactionQueue:
-        table = Table(self._address, self._access)
+        table = DynamoDbTable(self._address, self._access)
         cleanup.push_async_callback(table.close)
         await table.open()
         log = TableLog(table)
-        queue = TransactionQueue(table, seconds=self._access.timeout, wrote=log.committed)
-        self._watches = Watches(log, self._access.patience)
+        queue = TransactionQueue(table, seconds=self._access.timeout, on_written=log.add_own_transaction)
+        self._watches = Watches(log, self._access.resume_timeout)
         cleanup.push_async_callback(lambda: self._watches.close(queue.written_revision, self._access.timeout))
         cleanup.push_async_callback(queue.finish)
         return queue
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         return await self._require_open().table.get(key)
 
-    async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
         """Read a few keys at a time. A hundred reads at once would spend their time limit waiting for each other, and
         the watch and the renewal of the lease would wait behind them."""
-        entries: list[Entry | None] = []
+        entries: list[StoreEntry | None] = []
         for start in range(0, len(keys), _MAX_PARALLEL_READS):
             entries += await super().get_all(keys[start : start + _MAX_PARALLEL_READS])
         return entries
@@ -151,22 +157,22 @@ class DynamoDbStore(ChangeLogStore[TransactionQueue]):
         if after:
             first = max(first, sort_key(after) + b"\0")
         if first > last:
-            return Page((), await table.newest(), more=False)
+            return Page((), await table.read_revision(), more=False)
         while True:
-            before = await table.newest()
-            found = {entry.key: entry for entry in await table.entries(first, last, limit + 1)}
+            before = await table.read_revision()
+            found = {entry.key: entry for entry in await table.read_entries(first, last, limit + 1)}
             more = len(found) > limit
             end = sort_key(max(found)) if more else last
             seen = max((entry.revision for entry in found.values()), default=0)
-            newest = await table.newest(at_least=seen)
+            newest = await table.read_revision(at_least=seen)
             try:
-                async for commits, _ in table.changes(number(before) + 1, number(newest)):
+                async for commits, _ in table.read_changes(transaction_number(before) + 1, transaction_number(newest)):
                     for event in chain.from_iterable(commits):
                         if event.value is None:
                             found.pop(event.key, None)
                         elif first <= sort_key(event.key) <= end:
-                            found[event.key] = Entry(event.key, event.value, event.revision)
-            except Compacted:  # too many commits since `before`
+                            found[event.key] = StoreEntry(event.key, event.value, event.revision)
+            except CompactedError:  # too many commits since `before`
                 continue
             if found or not more:
                 entries = [found[key] for key in sorted(found)]

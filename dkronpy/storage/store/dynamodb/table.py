@@ -10,29 +10,29 @@ from typing import TYPE_CHECKING, Any, Final
 
 from botocore.exceptions import BotoCoreError
 
-from dkronpy.storage.store.connections import Failure
-from dkronpy.storage.store.contract import Compacted, Entry, StoreError, Unavailable
+from dkronpy.storage.store.connections import CallFailureKind
+from dkronpy.storage.store.contract import CompactedError, StoreEntry, StoreError, StoreUnavailableError
 from dkronpy.storage.store.dynamodb.batch import (
-    FORMAT,
-    HEAD,
-    RING,
+    FORMAT_VERSION,
+    HEAD_KEY,
+    LOG_RING_SLOTS,
+    decode_log_item,
     head_item,
     item_key,
-    logged,
-    number,
+    log_item_key,
     revision_of,
-    slot,
+    transaction_number,
 )
-from dkronpy.storage.store.dynamodb.client import Client, Failed
+from dkronpy.storage.store.dynamodb.client import DynamoDbClient, DynamoDbError
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Generator, Sequence
 
-    from dkronpy.storage.store.contract import Event, StoreAccess
-    from dkronpy.storage.store.dynamodb.batch import Attempt, Item
-    from dkronpy.storage.store.dynamodb.client import Place
+    from dkronpy.storage.store.contract import StoreAccess, StoreEvent
+    from dkronpy.storage.store.dynamodb.batch import Item, TransactionAttempt
+    from dkronpy.storage.store.dynamodb.client import TableAddress
 
-CREATION: Final = 60.0
+CREATE_TABLE_TIMEOUT_SECONDS: Final = 60.0
 
 _READ_RETRY_DELAYS_SECONDS: Final = (0.02, 0.1, 0.4, 0.0)
 """The time to wait after each failed attempt of a read."""
@@ -43,14 +43,14 @@ _VISIBILITY_POLL_SECONDS: Final = 0.01
 """The time between reads of an item that a transaction has written but that is not visible yet."""
 
 
-class Table:
+class DynamoDbTable:
     """A connection to a table. The timeout limits each request, and each read with its retries."""
 
-    def __init__(self, address: Place, access: StoreAccess) -> None:
-        self.place = address
+    def __init__(self, address: TableAddress, access: StoreAccess) -> None:
+        self.address = address
         self._timeout = access.timeout
-        self._open_timeout = access.patience
-        self._client = Client(address, access)
+        self._open_timeout = access.resume_timeout
+        self._client = DynamoDbClient(address, access)
 
     async def open(self) -> None:
         """Connect, and create the table if it is missing. Raises StoreUnavailableError. Call `close` even if this
@@ -58,43 +58,45 @@ class Table:
         try:
             await self._client.open()
             await self._prepare_with_retries()
-        except (Failed, BotoCoreError, OSError, ValueError) as error:
-            raise Unavailable(f"DynamoDB can't be used at {self.place}: {error}") from error
+        except (DynamoDbError, BotoCoreError, OSError, ValueError) as error:
+            raise StoreUnavailableError(f"DynamoDB can't be used at {self.address}: {error}") from error
 
     async def close(self) -> None:
         """Wait for the requests under way, then close the connections."""
         await self._client.close()
 
-    async def newest(self, *, at_least: int = 0) -> int:
+    async def read_revision(self, *, at_least: int = 0) -> int:
         """Return the newest revision. Wait until it reaches `at_least`, a revision that was already read. Raises
         StoreUnavailableError."""
         while True:
-            response = await self._read("get_item", Key=HEAD, ConsistentRead=True)
+            response = await self._read("get_item", Key=HEAD_KEY, ConsistentRead=True)
             if "Item" not in response:
-                raise Unavailable(f"the table {self.place} has lost its head: restart all servers")
+                raise StoreUnavailableError(f"the table {self.address} has lost its head: restart all servers")
             if (newest := revision_of(response["Item"])) >= at_least:
                 return newest
             await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         """Return the key's newest value. Raises StoreUnavailableError."""
         response = await self._read("get_item", Key=item_key(key), ConsistentRead=True)
         return _to_entry(response["Item"]) if "Item" in response else None
 
-    async def entries(self, first: bytes, last: bytes, limit: int) -> list[Entry]:
+    async def read_entries(self, first: bytes, last: bytes, limit: int) -> list[StoreEntry]:
         """Return up to `limit` entries in order, each in its state at some time during the call. Raises
         StoreUnavailableError."""
         items = await self._query("keys", first, last, limit)
         return [_to_entry(item) for item in items]
 
-    async def changes(self, first: int, last: int) -> AsyncGenerator[tuple[Sequence[tuple[Event, ...]], int], None]:
+    async def read_changes(
+        self, first: int, last: int
+    ) -> AsyncGenerator[tuple[Sequence[tuple[StoreEvent, ...]], int], None]:
         """Yield the commits of the transactions from `first` to `last`, both included, in order. Each portion comes
         with the number of its last transaction. Raises StoreUnavailableError, and CompactedError if the log no longer
         has them."""
         deadline = time.monotonic() + self._timeout
         while first <= last:
-            if last - first >= RING:
-                raise Compacted(f"transactions before {last - RING + 1} are no longer kept")
+            if last - first >= LOG_RING_SLOTS:
+                raise CompactedError(f"transactions before {last - LOG_RING_SLOTS + 1} are no longer kept")
             commits, read = await self._read_log(first, last)
             if read >= first:
                 yield commits, read
@@ -102,41 +104,43 @@ class Table:
             elif time.monotonic() < deadline:  # a transaction's items do not appear all at once
                 await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
             else:
-                raise Unavailable(f"the table {self.place} has lost transaction {first}: restart all servers")
+                raise StoreUnavailableError(
+                    f"the table {self.address} has lost transaction {first}: restart all servers"
+                )
 
-    async def _read_log(self, first: int, last: int) -> tuple[list[tuple[Event, ...]], int]:
+    async def _read_log(self, first: int, last: int) -> tuple[list[tuple[StoreEvent, ...]], int]:
         """Read as much of the log from transaction `first` to `last` as one request allows. Return the commits, and the
         number of the last transaction that was found."""
         last = min(
-            last, first + _MAX_TRANSACTIONS_PER_QUERY - 1, first // RING * RING + RING - 1
+            last, first + _MAX_TRANSACTIONS_PER_QUERY - 1, first // LOG_RING_SLOTS * LOG_RING_SLOTS + LOG_RING_SLOTS - 1
         )  # a query can't cross the end of the ring
-        keys = [slot(transaction)["k"]["B"] for transaction in (first, last)]
+        keys = [log_item_key(transaction)["k"]["B"] for transaction in (first, last)]
         items = {item["k"]["B"]: item for item in await self._query("log", keys[0], keys[1], last - first + 1)}
-        commits: list[tuple[Event, ...]] = []
+        commits: list[tuple[StoreEvent, ...]] = []
         for transaction in range(first, last + 1):
-            item = items.get(slot(transaction)["k"]["B"])
-            stored_transaction = number(revision_of(item))
+            item = items.get(log_item_key(transaction)["k"]["B"])
+            stored_transaction = transaction_number(revision_of(item))
             if stored_transaction > transaction:
-                raise Compacted(f"transaction {transaction} is no longer kept")
+                raise CompactedError(f"transaction {transaction} is no longer kept")
             if item is None or stored_transaction < transaction:
                 return commits, transaction - 1
-            commits += logged(item)
+            commits += decode_log_item(item)
         return commits, last
 
-    async def transact(self, attempt: Attempt) -> None:
+    async def transact(self, attempt: TransactionAttempt) -> None:
         """Send a transaction. Raises DynamoDbError."""
         await self._client.call(
             "transact_write_items",
-            TransactItems=attempt.items(self.place.table),
+            TransactItems=attempt.items(self.address.table),
             ClientRequestToken=attempt.token,
         )
 
-    async def wrote(self, attempt: Attempt) -> bool | None:
+    async def was_written(self, attempt: TransactionAttempt) -> bool | None:
         """Return whether DynamoDB carried out a transaction, or None if the log doesn't show that (yet). The head must
         have moved past the revision that the transaction expected. Raises StoreUnavailableError."""
-        response = await self._read("get_item", Key=slot(attempt.number), ConsistentRead=True)
+        response = await self._read("get_item", Key=log_item_key(attempt.number), ConsistentRead=True)
         item = response.get("Item")
-        if item is None or number(revision_of(item)) != attempt.number:
+        if item is None or transaction_number(revision_of(item)) != attempt.number:
             return None
         return item["i"]["S"] == attempt.token
 
@@ -165,13 +169,13 @@ class Table:
             async with asyncio.timeout(self._timeout):
                 for delay in _READ_RETRY_DELAYS_SECONDS:
                     try:
-                        return await self._client.call(method, TableName=self.place.table, **arguments)
-                    except Failed as failed:
+                        return await self._client.call(method, TableName=self.address.table, **arguments)
+                    except DynamoDbError as failed:
                         reason = str(failed)
-                        if failed.failure is Failure.REJECTED:
+                        if failed.failure is CallFailureKind.REJECTED:
                             break
                         await asyncio.sleep(delay)
-        raise Unavailable(f"DynamoDB did not answer a read of {self.place}: {reason}")
+        raise StoreUnavailableError(f"DynamoDB did not answer a read of {self.address}: {reason}")
 
     async def _prepare_with_retries(self) -> None:
         """Call `_prepare`, and repeat it while DynamoDB is too slow to respond. Raises DynamoDbError or StoreError."""
@@ -179,25 +183,25 @@ class Table:
         while True:
             try:
                 return await self._prepare()
-            except Failed as failed:
-                if failed.failure is not Failure.UNKNOWN or time.monotonic() > deadline:
+            except DynamoDbError as failed:
+                if failed.failure is not CallFailureKind.UNKNOWN or time.monotonic() > deadline:
                     raise
             await asyncio.sleep(0.2)
 
     async def _prepare(self) -> None:
         """Create the table and its head if they are missing, and check that they are dkronpy's. Raises DynamoDbError,
         StoreError."""
-        deadline = time.monotonic() + CREATION
+        deadline = time.monotonic() + CREATE_TABLE_TIMEOUT_SECONDS
         created = False
         while True:
             try:
                 response = await self._client.call(
-                    "get_item", TableName=self.place.table, Key=HEAD, ConsistentRead=True
+                    "get_item", TableName=self.address.table, Key=HEAD_KEY, ConsistentRead=True
                 )
-            except Failed as failed:
+            except DynamoDbError as failed:
                 if failed.code == "ValidationException":
                     raise StoreError(
-                        f"the table {self.place} belongs to another program: name another one, and dkronpy creates it"
+                        f"the table {self.address} belongs to another program: name another one, and dkronpy creates it"
                     ) from failed
                 if failed.code != "ResourceNotFoundException" or time.monotonic() > deadline:
                     raise
@@ -210,14 +214,14 @@ class Table:
                 if "Item" in response:
                     break
                 await self._create_head()
-        if (found := int(response["Item"]["f"]["N"])) != FORMAT:
-            raise StoreError(f"the table {self.place} was made by another version of dkronpy: its format is {found}")
+        if (found := int(response["Item"]["f"]["N"])) != FORMAT_VERSION:
+            raise StoreError(f"the table {self.address} was made by another version of dkronpy: its format is {found}")
 
     async def _create_table(self) -> None:
         with _suppress_code("ResourceInUseException"):  # another server is creating it
             await self._client.call(
                 "create_table",
-                TableName=self.place.table,
+                TableName=self.address.table,
                 KeySchema=[{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": "k", "KeyType": "RANGE"}],
                 AttributeDefinitions=[
                     {"AttributeName": "p", "AttributeType": "S"},
@@ -228,7 +232,7 @@ class Table:
 
     async def _create_head(self) -> None:
         """Write the head in a transaction, which fails now if the service does not support transactions."""
-        put = {"TableName": self.place.table, "Item": head_item(0), "ConditionExpression": "attribute_not_exists(r)"}
+        put = {"TableName": self.address.table, "Item": head_item(0), "ConditionExpression": "attribute_not_exists(r)"}
         with _suppress_code("TransactionCanceledException"):  # another server was first
             await self._client.call("transact_write_items", TransactItems=[{"Put": put}])
 
@@ -237,10 +241,10 @@ class Table:
 def _suppress_code(code: str) -> Generator[None]:
     try:
         yield
-    except Failed as failed:
+    except DynamoDbError as failed:
         if failed.code != code:
             raise
 
 
-def _to_entry(item: Item) -> Entry:
-    return Entry(item["k"]["B"][1:].decode(), item["v"]["B"], revision_of(item))
+def _to_entry(item: Item) -> StoreEntry:
+    return StoreEntry(item["k"]["B"][1:].decode(), item["v"]["B"], revision_of(item))

@@ -12,18 +12,23 @@ from collections import deque
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.storage.store.connections import ROUNDS, SLOW, Failure, WriteTurns
-from dkronpy.storage.store.contract import OutcomeUnknown, StoreError, Unavailable, renews
-from dkronpy.storage.store.dynamodb.batch import Batch
-from dkronpy.storage.store.dynamodb.client import Failed
+from dkronpy.storage.store.connections import (
+    COMMIT_TIMEOUT_FACTOR,
+    SLOW_TRANSACTION_SECONDS,
+    CallFailureKind,
+    WriteTurns,
+)
+from dkronpy.storage.store.contract import OutcomeUnknownError, StoreError, StoreUnavailableError, is_lease_renewal
+from dkronpy.storage.store.dynamodb.batch import CommitBatch
+from dkronpy.storage.store.dynamodb.client import DynamoDbError
 from dkronpy.util.backoff import Backoff
-from dkronpy.util.tasks import uncancelled
+from dkronpy.util.tasks import translate_spurious_cancel
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from dkronpy.storage.store.dynamodb.batch import Attempt, Item, WaitingCommit
-    from dkronpy.storage.store.dynamodb.table import Table
+    from dkronpy.storage.store.dynamodb.batch import Item, TransactionAttempt, WaitingCommit
+    from dkronpy.storage.store.dynamodb.table import DynamoDbTable
 
 log = logging.getLogger(__name__)
 
@@ -39,10 +44,12 @@ class TransactionQueue:
     transaction took, and that time starts again if it is superseded. `on_written` is called after each successful
     transaction."""
 
-    def __init__(self, table: Table, *, seconds: float, wrote: Callable[[Attempt], None]) -> None:
+    def __init__(
+        self, table: DynamoDbTable, *, seconds: float, on_written: Callable[[TransactionAttempt], None]
+    ) -> None:
         self.table = table
         self._timeout = seconds
-        self._on_written = wrote
+        self._on_written = on_written
         self._waiting: deque[WaitingCommit] = deque()
         self._turns = WriteTurns()
         self._working: asyncio.Task[None] | None = None
@@ -54,8 +61,8 @@ class TransactionQueue:
 
     def submit(self, commit: WaitingCommit) -> asyncio.Future[int]:
         """Accept a commit. The future returns its revision or raises its StoreError."""
-        if renews(commit.operations):
-            self._turns.renewing(commit.future)
+        if is_lease_renewal(commit.operations):
+            self._turns.record_renewal(commit.future)
             self._waiting.appendleft(commit)
         else:
             self._waiting.append(commit)
@@ -69,28 +76,28 @@ class TransactionQueue:
             await asyncio.wait([self._working])
 
     async def _drain_queue(self) -> None:
-        batch = Batch()
+        batch = CommitBatch()
         try:
             while self._waiting:
                 batch = self._take_batch()
-                with uncancelled(OutcomeUnknown("the call was cancelled")):
+                with translate_spurious_cancel(OutcomeUnknownError("the call was cancelled")):
                     await self._write_batch(batch)
         except asyncio.CancelledError:
             self._fail_all(batch, "the event loop ends")
             raise
         except Exception as error:
-            log.exception("a transaction on %s failed", self.table.place)
+            log.exception("a transaction on %s failed", self.table.address)
             self._fail_all(batch, f"a transaction failed: {error!r}")
         finally:
             self._working = None
 
-    def _fail_all(self, batch: Batch, reason: str) -> None:
-        _fail([*batch.commits, *self._waiting], OutcomeUnknown(reason))
+    def _fail_all(self, batch: CommitBatch, reason: str) -> None:
+        _fail([*batch.commits, *self._waiting], OutcomeUnknownError(reason))
         self._waiting.clear()
 
-    def _take_batch(self) -> Batch:
+    def _take_batch(self) -> CommitBatch:
         """Remove the first waiting commit, and other commits that fit into its transaction, from the queue."""
-        batch = Batch()
+        batch = CommitBatch()
         skipped: list[WaitingCommit] = []
         for _ in range(min(len(self._waiting), _MAX_BATCH_CANDIDATES)):
             commit = self._waiting.popleft()
@@ -99,70 +106,75 @@ class TransactionQueue:
         self._waiting.extendleft(reversed(skipped))
         return batch
 
-    async def _write_batch(self, batch: Batch) -> None:
+    async def _write_batch(self, batch: CommitBatch) -> None:
         """Give every commit of the batch its outcome. If DynamoDB does not respond, fail the queued commits too,
         because they have waited just as long."""
-        attempt: Attempt | None = None
-        seconds = self._timeout + min(round(self._turns.took, 1), self._timeout)
+        attempt: TransactionAttempt | None = None
+        seconds = self._timeout + min(round(self._turns.last_duration_seconds, 1), self._timeout)
         self._last_failure = f"no answer within {seconds:g} s"
         clock = asyncio.get_running_loop().time
-        deadline = clock() + ROUNDS * self._timeout
+        deadline = clock() + COMMIT_TIMEOUT_FACTOR * self._timeout
         try:
             async with asyncio.timeout(seconds) as limit:
                 while batch.commits:
                     if self._newest is None:
-                        self._newest = await self.table.newest()
-                    attempt, sent = batch.attempt(self._newest), clock()
+                        self._newest = await self.table.read_revision()
+                    attempt, sent = batch.build_attempt(self._newest), clock()
                     reasons = await self._send(attempt)
                     if reasons is None:
                         # The transaction has succeeded, so the pause below must not run into the timeout.
                         limit.reschedule(None)
                         self._succeed(batch, attempt)
-                        await self._turns.after_own(clock() - sent)
+                        await self._turns.pause_after_write(clock() - sent)
                         return
                     if await self._drop_failed(batch, attempt, reasons):
                         limit.reschedule(min(clock() + seconds, deadline))
                     # A lease renewal that has arrived meanwhile joins the retry instead of waiting behind it.
-                    if self._waiting and renews(self._waiting[0].operations) and batch.add(self._waiting[0]):
+                    if self._waiting and is_lease_renewal(self._waiting[0].operations) and batch.add(self._waiting[0]):
                         self._waiting.popleft()
-        except (TimeoutError, Unavailable) as error:
+        except (TimeoutError, StoreUnavailableError) as error:
             self._newest = None
             reason = str(error) or self._last_failure
-            if attempt is not None and attempt.doubtful:
-                _fail(batch.commits, OutcomeUnknown(f"DynamoDB did not answer a commit: {reason}"))
+            if attempt is not None and attempt.may_be_written:
+                _fail(batch.commits, OutcomeUnknownError(f"DynamoDB did not answer a commit: {reason}"))
             else:
-                _fail(batch.commits, Unavailable(f"DynamoDB rejected a commit at {self.table.place}: {reason}"))
-            _fail(self._waiting, Unavailable(f"DynamoDB accepts no commits at {self.table.place}: {reason}"))
+                _fail(
+                    batch.commits,
+                    StoreUnavailableError(f"DynamoDB rejected a commit at {self.table.address}: {reason}"),
+                )
+            _fail(
+                self._waiting, StoreUnavailableError(f"DynamoDB accepts no commits at {self.table.address}: {reason}")
+            )
             self._waiting.clear()
 
-    async def _send(self, attempt: Attempt) -> Sequence[Item] | None:
+    async def _send(self, attempt: TransactionAttempt) -> Sequence[Item] | None:
         """Send a transaction until its outcome is known. Return None if DynamoDB carried it out, an empty list if it
         was superseded, and otherwise DynamoDB's cancellation reasons. Raises StoreUnavailableError."""
         backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
         while True:
-            was_unwritten = not attempt.doubtful
+            was_unwritten = not attempt.may_be_written
             try:
                 # This is set before sending, because the caller's timeout can interrupt the request at any point.
-                attempt.doubtful = bool(attempt.events)
+                attempt.may_be_written = bool(attempt.events)
                 done = await self._transact(attempt)
-            except Failed as failed:
+            except DynamoDbError as failed:
                 self._last_failure = str(failed)
-                if was_unwritten and failed.failure is not Failure.UNKNOWN:
-                    attempt.doubtful = False
+                if was_unwritten and failed.failure is not CallFailureKind.UNKNOWN:
+                    attempt.may_be_written = False
                 if failed.cancelled:
-                    if not attempt.doubtful:
+                    if not attempt.may_be_written:
                         return failed.reasons
-                elif failed.failure is Failure.REJECTED:
-                    raise Unavailable(self._last_failure) from failed
+                elif failed.failure is CallFailureKind.REJECTED:
+                    raise StoreUnavailableError(self._last_failure) from failed
             else:
-                attempt.doubtful = False
+                attempt.may_be_written = False
                 return None if done else ()
             await asyncio.sleep(backoff.next_delay() * random.uniform(0.5, 1))
-            if attempt.doubtful and (done := await self._look_up_outcome(attempt)) is not None:
-                attempt.doubtful = False
+            if attempt.may_be_written and (done := await self._look_up_outcome(attempt)) is not None:
+                attempt.may_be_written = False
                 return None if done else ()
 
-    async def _transact(self, attempt: Attempt) -> bool:
+    async def _transact(self, attempt: TransactionAttempt) -> bool:
         """Send a transaction once. Return False as soon as polling shows that it was superseded. A slow DynamoDB would
         report that only when the next number is taken too. Raises DynamoDbError or StoreUnavailableError."""
         if not attempt.events:  # a transaction that changes nothing needs no number
@@ -179,31 +191,31 @@ class TransactionQueue:
             sending.cancel()
             superseded.cancel()
 
-    async def _wait_until_superseded(self, attempt: Attempt) -> None:
+    async def _wait_until_superseded(self, attempt: TransactionAttempt) -> None:
         """Return when a slow transaction has been superseded and this server may try again."""
-        await asyncio.sleep(SLOW / 2)
+        await asyncio.sleep(SLOW_TRANSACTION_SECONDS / 2)
         while await self._look_up_outcome(attempt) is not False:  # noqa: ASYNC110
             await asyncio.sleep(_SUPERSEDED_POLL_SECONDS)
-        if not self._turns.leads:
+        if not self._turns.is_leader:
             await asyncio.sleep(_SUPERSEDED_POLL_SECONDS)  # the leader goes first
 
-    async def _look_up_outcome(self, attempt: Attempt) -> bool | None:
+    async def _look_up_outcome(self, attempt: TransactionAttempt) -> bool | None:
         """Return whether DynamoDB carried out a transaction, or None if it still may do so or does not respond."""
         try:
-            newest = await self.table.newest()
-            return None if newest == attempt.before else await self.table.wrote(attempt)
-        except Unavailable as error:
+            newest = await self.table.read_revision()
+            return None if newest == attempt.before else await self.table.was_written(attempt)
+        except StoreUnavailableError as error:
             self._last_failure = str(error)
             return None
 
-    async def _drop_failed(self, batch: Batch, attempt: Attempt, reasons: Sequence[Item]) -> bool:
+    async def _drop_failed(self, batch: CommitBatch, attempt: TransactionAttempt, reasons: Sequence[Item]) -> bool:
         """Fail the commits whose guards don't hold, and prepare the next attempt for the other commits. Return whether
         there was progress, which is not the case after throttling or contention. Raises StoreUnavailableError."""
         if not reasons:
             self._newest = None
             return True
-        head, revisions, contended = attempt.found(reasons)
-        for commit, conflict in batch.drop(revisions):
+        head, revisions, contended = attempt.parse_cancellation(reasons)
+        for commit, conflict in batch.drop_conflicting(revisions):
             _fail([commit], conflict)
         if head is not None:
             self._newest = head
@@ -213,10 +225,10 @@ class TransactionQueue:
             await asyncio.sleep(_FIRST_RETRY_SECONDS * random.uniform(0.2, 1))
             return False
         elif not revisions:
-            raise Unavailable(f"a transaction was cancelled: {[reason.get('Message') for reason in reasons]}")
+            raise StoreUnavailableError(f"a transaction was cancelled: {[reason.get('Message') for reason in reasons]}")
         return True
 
-    def _succeed(self, batch: Batch, attempt: Attempt) -> None:
+    def _succeed(self, batch: CommitBatch, attempt: TransactionAttempt) -> None:
         """Publish the events, then answer the callers: after its commit, a caller must find the events in the log."""
         self._newest = attempt.revision
         if attempt.events:

@@ -9,16 +9,16 @@ import tempfile
 from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING
 
-from dkronpy.storage.store.contract import StoreError, StoreFull, Unavailable
+from dkronpy.storage.store.contract import StoreError, StoreFullError, StoreUnavailableError
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-LOG_BYTES = 16 << 20
+WAL_SIZE_LIMIT_BYTES = 16 << 20
 """The write-ahead log is cut back to this size after a burst."""
-LITTLE_ROOM = 16 << 20
+LOW_SPACE_BYTES = 16 << 20
 """With less free space than this, the write-ahead log is kept from growing."""
-BUSY_SECONDS = 5.0
+BUSY_TIMEOUT_SECONDS = 5.0
 """How long to wait for another program's lock on the file."""
 
 _APPLICATION_ID = 0x646B726E  # "dkrn"
@@ -53,7 +53,7 @@ def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], i
             for suffix in ("", "-wal", "-shm"):
                 path.with_name(path.name + suffix).chmod(0o600)
         except (sqlite3.Error, OSError) as error:
-            raise failure(error, path) from error
+            raise to_store_error(error, path) from error
         undo.pop_all()
     return opened, revision
 
@@ -80,9 +80,9 @@ def _create_private_file(path: Path) -> None:
 
 
 def _connect(path: Path) -> sqlite3.Connection:
-    db = sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None, check_same_thread=False)
+    db = sqlite3.connect(path, timeout=BUSY_TIMEOUT_SECONDS, isolation_level=None, check_same_thread=False)
     db.execute("PRAGMA synchronous = FULL")
-    db.execute(f"PRAGMA journal_size_limit = {LOG_BYTES}")
+    db.execute(f"PRAGMA journal_size_limit = {WAL_SIZE_LIMIT_BYTES}")
     return db
 
 
@@ -94,11 +94,17 @@ def _prepare(db: sqlite3.Connection, path: Path) -> int:
     )
     is_new = application == 0 and tables == 0
     if not is_new and application != _APPLICATION_ID:
-        raise Unavailable(f"{path} is a database of another program: move it away, or choose another data directory")
+        raise StoreUnavailableError(
+            f"{path} is a database of another program: move it away, or choose another data directory"
+        )
     if version > _FORMAT_VERSION:
-        raise Unavailable(f"{path} was written by a newer version of dkronpy: install that version or a later one")
+        raise StoreUnavailableError(
+            f"{path} was written by a newer version of dkronpy: install that version or a later one"
+        )
     if db.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
-        raise Unavailable(f"{path} is on a file system without shared memory: choose a data directory on a local disk")
+        raise StoreUnavailableError(
+            f"{path} is on a file system without shared memory: choose a data directory on a local disk"
+        )
     if is_new:
         db.executescript(_SCHEMA_SQL)
     finding = db.execute("PRAGMA quick_check(1)").fetchone()[0]
@@ -107,33 +113,35 @@ def _prepare(db: sqlite3.Connection, path: Path) -> int:
     return db.execute("SELECT revision FROM meta").fetchone()[0]
 
 
-def code(error: BaseException) -> int:
+def result_code(error: BaseException) -> int:
     """Return SQLite's primary result code, or 0 for other errors."""
     return getattr(error, "sqlite_errorcode", 0) & 0xFF
 
 
-def failure(error: Exception, path: Path) -> StoreError:
+def to_store_error(error: Exception, path: Path) -> StoreError:
     """Return the StoreError for an error that prevented a write."""
     if is_full(error, path):
-        return StoreFull(f"no space left for {path}: free some on its disk, or raise its quota")
-    match code(error):
+        return StoreFullError(f"no space left for {path}: free some on its disk, or raise its quota")
+    match result_code(error):
         case sqlite3.SQLITE_NOTADB:
-            return Unavailable(f"{path} is not a database: restore it from a backup, or move it away to start empty")
+            return StoreUnavailableError(
+                f"{path} is not a database: restore it from a backup, or move it away to start empty"
+            )
         case sqlite3.SQLITE_CORRUPT:
             return _corruption_error(path, str(error))
         case _:
-            return Unavailable(f"{path} can't be used: {error}")
+            return StoreUnavailableError(f"{path} can't be used: {error}")
 
 
-def _corruption_error(path: Path, finding: str) -> Unavailable:
-    return Unavailable(f"{path} is damaged ({finding}): restore it from a backup")
+def _corruption_error(path: Path, finding: str) -> StoreUnavailableError:
+    return StoreUnavailableError(f"{path} is damaged ({finding}): restore it from a backup")
 
 
 def is_full(error: Exception, path: Path) -> bool:
     """Return whether a full disk or quota caused `error`. SQLite may report that as a general I/O error, so a test
     write decides in that case."""
-    if code(error) not in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN):
-        return code(error) == sqlite3.SQLITE_FULL or getattr(error, "errno", 0) in _NO_SPACE_ERRNOS
+    if result_code(error) not in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN):
+        return result_code(error) == sqlite3.SQLITE_FULL or getattr(error, "errno", 0) in _NO_SPACE_ERRNOS
     try:
         with tempfile.TemporaryFile(dir=path.parent, buffering=0) as probe:
             probe.write(bytes(_PROBE_BYTES))
@@ -143,8 +151,8 @@ def is_full(error: Exception, path: Path) -> bool:
     return False
 
 
-def has_little_room(path: Path) -> bool:
+def is_low_on_space(path: Path) -> bool:
     """Return whether the disk is nearly full, which takes a microsecond. Raises OSError if the file was removed. That
     is intended, because SQLite would keep writing to a file that nobody can open again."""
     disk = os.statvfs(path)
-    return disk.f_bavail * disk.f_frsize < LITTLE_ROOM
+    return disk.f_bavail * disk.f_frsize < LOW_SPACE_BYTES

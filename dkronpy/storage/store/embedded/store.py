@@ -20,18 +20,18 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from dkronpy.storage.store.contract import (
-    Conflict,
-    Entry,
-    Event,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Page,
     Put,
     Store,
+    StoreConflictError,
+    StoreEntry,
     StoreError,
-    Unavailable,
+    StoreEvent,
+    StoreUnavailableError,
     check_size,
 )
-from dkronpy.storage.store.embedded.file import code, failure, has_little_room, is_full, open_file
+from dkronpy.storage.store.embedded.file import is_full, is_low_on_space, open_file, result_code, to_store_error
 from dkronpy.storage.store.watches import ChangeFeed
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-MAX_BATCH = 256
+MAX_BATCH_COMMITS = 256
 """Once a transaction has this many commits, further commits wait for the next transaction."""
 _GATHER_LOOP_ITERATIONS = 8
 _MAX_GATHER_SECONDS = 0.004
@@ -86,12 +86,12 @@ class SqliteStore(Store):
         finally:
             parts.feed.close()
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         # This reads in the event loop's thread. It takes microseconds, and no commit or checkpoint blocks a reader.
         get_db = self._require_open().get_db
         with self._translate_errors():
             row = get_db.execute("SELECT value, revision FROM kv WHERE key = ?", (key,)).fetchone()
-        return None if row is None else Entry(key, *row)
+        return None if row is None else StoreEntry(key, *row)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         # This reads in the event loop's thread, in slices between which other tasks run. Another thread would compete
@@ -101,7 +101,7 @@ class SqliteStore(Store):
             with self._translate_errors():
                 return await _read_page(parts.list_db, prefix, after, limit)
 
-    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         return self._require_open().feed.watch(prefix, revision)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
@@ -110,7 +110,7 @@ class SqliteStore(Store):
 
     def _require_open(self) -> _OpenFile:
         if self._opened is None:
-            raise Unavailable(f"the store {self._path} is not open")
+            raise StoreUnavailableError(f"the store {self._path} is not open")
         return self._opened
 
     @contextmanager
@@ -118,7 +118,7 @@ class SqliteStore(Store):
         try:
             yield
         except sqlite3.Error as error:
-            raise failure(error, self._path) from error
+            raise to_store_error(error, self._path) from error
 
 
 def create(options: StoreOptions) -> Store:
@@ -202,7 +202,7 @@ class _WriterThread(threading.Thread):
         accepted = self._waiting.get()
         while accepted is not None:
             batch = accepted
-            while len(batch) < MAX_BATCH and not self._waiting.empty():
+            while len(batch) < MAX_BATCH_COMMITS and not self._waiting.empty():
                 accepted = self._waiting.get()
                 if accepted is None:
                     break
@@ -213,7 +213,7 @@ class _WriterThread(threading.Thread):
                 accepted = self._waiting.get()
         self._db.close()
 
-    def _deliver(self, batch: Sequence[_QueuedCommit], published: Sequence[tuple[Event, ...]]) -> None:
+    def _deliver(self, batch: Sequence[_QueuedCommit], published: Sequence[tuple[StoreEvent, ...]]) -> None:
         """Deliver a batch's outcomes in the event loop. The events are published first, because a caller that has
         waited for its commit must find its events in the feed."""
         self._feed.publish(published)
@@ -225,25 +225,25 @@ class _WriterThread(threading.Thread):
             else:
                 commit.future.set_result(commit.outcome)
 
-    def _write(self, batch: Sequence[_QueuedCommit], *, may_retry: bool = True) -> Sequence[tuple[Event, ...]]:
+    def _write(self, batch: Sequence[_QueuedCommit], *, may_retry: bool = True) -> Sequence[tuple[StoreEvent, ...]]:
         """Write the batch, set each commit's outcome, and return the events of each commit that changed something."""
         self._committing = False
         try:
-            low_on_space = has_little_room(self._path)
+            low_on_space = is_low_on_space(self._path)
             published = self._apply(batch)
         except Exception as error:  # any error must reach the waiting callers
             if not isinstance(error, sqlite3.Error | OSError):
                 log.exception("the store %s can't be written", self._path)
             # A full disk fails a write before the transaction's last page, so that transaction is never committed.
-            unknown = self._committing and code(error) != sqlite3.SQLITE_FULL
+            unknown = self._committing and result_code(error) != sqlite3.SQLITE_FULL
             rolled_back = self._roll_back(error)
             if rolled_back and may_retry and is_full(error, self._path):
                 # The checkpoint has freed the write-ahead log's space, which may be enough.
                 return self._write(batch, may_retry=False)
             if unknown and not rolled_back:
-                outcome = OutcomeUnknown(f"whether {self._path} was written is unknown: {error}")
+                outcome = OutcomeUnknownError(f"whether {self._path} was written is unknown: {error}")
             else:
-                outcome = failure(error, self._path)
+                outcome = to_store_error(error, self._path)
             for commit in batch:
                 commit.outcome = copy(outcome)  # each waiting task needs its own copy
                 commit.outcome.__cause__ = error
@@ -265,7 +265,7 @@ class _WriterThread(threading.Thread):
         except sqlite3.Error as rejected:
             log.warning("the store %s can't be rolled back: %s", self._path, rejected)
             return False
-        return self._checkpoint("RESTART" if code(error) == sqlite3.SQLITE_FULL else "TRUNCATE")
+        return self._checkpoint("RESTART" if result_code(error) == sqlite3.SQLITE_FULL else "TRUNCATE")
 
     def _checkpoint(self, mode: str) -> bool:
         try:
@@ -275,7 +275,7 @@ class _WriterThread(threading.Thread):
             return False
         return busy == 0
 
-    def _apply(self, batch: Sequence[_QueuedCommit]) -> Sequence[tuple[Event, ...]]:
+    def _apply(self, batch: Sequence[_QueuedCommit]) -> Sequence[tuple[StoreEvent, ...]]:
         """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
         left, and write each key's final value."""
         self._db.execute("BEGIN IMMEDIATE")
@@ -283,19 +283,19 @@ class _WriterThread(threading.Thread):
             {part.key for commit in batch for part in (*commit.guards, *commit.operations) if not isinstance(part, Put)}
         )
         newest = self._revision
-        final: dict[str, Event] = {}
-        published: list[tuple[Event, ...]] = []
+        final: dict[str, StoreEvent] = {}
+        published: list[tuple[StoreEvent, ...]] = []
         for commit in batch:
             failed_key = next(
                 (guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision), None
             )
             if failed_key is not None:
-                commit.outcome = Conflict(failed_key)
+                commit.outcome = StoreConflictError(failed_key)
                 continue
             changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
             if changes:
                 newest += 1
-                events = tuple(Event(op.key, op.value if isinstance(op, Put) else None, newest) for op in changes)
+                events = tuple(StoreEvent(op.key, op.value if isinstance(op, Put) else None, newest) for op in changes)
                 for event in events:
                     final[event.key] = event
                     revisions[event.key] = 0 if event.value is None else newest
@@ -317,7 +317,7 @@ class _WriterThread(threading.Thread):
             )
         return revisions
 
-    def _write_events(self, events: Collection[Event], newest: int) -> None:
+    def _write_events(self, events: Collection[StoreEvent], newest: int) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):
             rows = ",".join(["(?,?,?)"] * len(chunk))
             self._db.execute(
@@ -344,7 +344,7 @@ async def _read_page(db: sqlite3.Connection, prefix: str, after: str, limit: int
             rows += found
             if len(found) == _ROWS_PER_FETCH:
                 await asyncio.sleep(0)
-    return Page(tuple(Entry(*row) for row in rows[:limit]), revision, len(rows) > limit)
+    return Page(tuple(StoreEntry(*row) for row in rows[:limit]), revision, len(rows) > limit)
 
 
 def _prefix_end(prefix: str) -> str | bytes:

@@ -13,24 +13,32 @@ from typing import TYPE_CHECKING, TypeVar
 
 from aetcd import rpc
 
-from dkronpy.storage.store.connections import CommitTasks, Failure, Retry
+from dkronpy.storage.store.connections import CallFailureKind, CommitTasks, WatchRetry
 from dkronpy.storage.store.contract import (
-    MAX_PARTS,
-    Compacted,
-    Conflict,
-    Entry,
-    Event,
-    OutcomeUnknown,
+    MAX_COMMIT_PARTS,
+    CommitTooLargeError,
+    CompactedError,
+    OutcomeUnknownError,
     Page,
     Put,
     Store,
+    StoreConflictError,
+    StoreEntry,
     StoreError,
-    StoreFull,
-    TooLarge,
-    Unavailable,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
     check_size,
 )
-from dkronpy.storage.store.etcd.machines import TOO_MANY, Connection, Machines, addresses, calling, failure, message
+from dkronpy.storage.store.etcd.endpoints import (
+    TOO_MANY_OPERATIONS_TEXT,
+    EtcdConnection,
+    EtcdEndpoints,
+    classify_error,
+    describe_error,
+    parse_etcd_endpoints,
+    raise_if_closed,
+)
 from dkronpy.storage.store.shared import SharedStore
 
 if TYPE_CHECKING:
@@ -43,19 +51,19 @@ log = logging.getLogger(__name__)
 
 ResponseT = TypeVar("ResponseT", rpc.RangeResponse, rpc.TxnResponse)
 
-TRANSACTION = 128
+MAX_TRANSACTION_OPERATIONS = 128
 """The number of operations that etcd allows in a transaction, unless its --max-txn-ops is lower."""
-OLDEST = (3, 4)
-CHECKING = 2.0
+MIN_VERSION = (3, 4)
+REVISION_CHECK_TIMEOUT_SECONDS = 2.0
 """The time that etcd may take to return its revision when a watch starts."""
 
 
-class EtcdStore(SharedStore[Machines]):
+class EtcdStore(SharedStore[EtcdEndpoints]):
     """The endpoints are etcd members: `host:port`, `https://host:port`, or `unix:/path`, which never uses TLS."""
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
-        self._addresses, self._tls = addresses(access)
+        self._addresses, self._tls = parse_etcd_endpoints(access)
         if access.password and not access.user:
             raise ValueError("etcd needs a user for the password: add backend-username")
         self._commits = CommitTasks()
@@ -63,15 +71,17 @@ class EtcdStore(SharedStore[Machines]):
         self._newest_revision = 0
         """The newest revision in any response from etcd."""
 
-    async def _connect(self, cleanup: AsyncExitStack) -> Machines:
-        endpoints = Machines(self._addresses, self._access, tls=self._tls)
+    async def _connect(self, cleanup: AsyncExitStack) -> EtcdEndpoints:
+        endpoints = EtcdEndpoints(self._addresses, self._access, tls=self._tls)
         cleanup.push_async_callback(endpoints.close)
         connection = await endpoints.connection()
-        if (version := await connection.version()) and version < OLDEST:
-            actual, needed = (".".join(map(str, numbers)) for numbers in (version, OLDEST))
-            raise Unavailable(f"etcd at {connection.machine} is version {actual}: {needed} or later is needed")
-        if await connection.takes(TRANSACTION):
-            self.max_parts = TRANSACTION
+        if (version := await connection.fetch_version()) and version < MIN_VERSION:
+            actual, needed = (".".join(map(str, numbers)) for numbers in (version, MIN_VERSION))
+            raise StoreUnavailableError(
+                f"etcd at {connection.endpoint} is version {actual}: {needed} or later is needed"
+            )
+        if await connection.accepts_operations(MAX_TRANSACTION_OPERATIONS):
+            self.max_parts = MAX_TRANSACTION_OPERATIONS
         cleanup.push_async_callback(self._finish_watches)
         cleanup.push_async_callback(self._commits.finish)
         return endpoints
@@ -84,21 +94,21 @@ class EtcdStore(SharedStore[Machines]):
         for watch in self._watches:
             watch.closing.set()
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         response = await self._read_range(self._require_open(), rpc.RangeRequest(key=key.encode()))
         return _to_entry(response.kvs[0]) if response.kvs else None
 
-    async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
+    async def get_all(self, keys: Sequence[str]) -> Sequence[StoreEntry | None]:
         endpoints = self._require_open()
 
-        async def read(first: int) -> Sequence[Entry | None]:
-            part = keys[first : first + MAX_PARTS]
+        async def read(first: int) -> Sequence[StoreEntry | None]:
+            part = keys[first : first + MAX_COMMIT_PARTS]
             request = rpc.TxnRequest(success=[{"request_range": {"key": key.encode()}} for key in part])
             response = await self._read(endpoints, lambda connection: connection.transact(request))
             values = [result.response_range.kvs for result in response.responses]
             return [_to_entry(kvs[0]) if kvs else None for kvs in values]
 
-        parts = await asyncio.gather(*map(read, range(0, len(keys), MAX_PARTS)))
+        parts = await asyncio.gather(*map(read, range(0, len(keys), MAX_COMMIT_PARTS)))
         return [entry for part in parts for entry in part]
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
@@ -112,21 +122,21 @@ class EtcdStore(SharedStore[Machines]):
         request = _build_transaction(guards, operations)
         return await self._commits.run(self._transact(self._require_open(), guards, operations, request))
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent], None]:
         endpoints = self._require_open()
         watch = _WatchProgress(prefix, revision)
-        retry = Retry(self._access.patience, watch.closing)
+        retry = WatchRetry(self._access.resume_timeout, watch.closing)
         self._watches.add(watch)
         try:
             while True:
                 try:
                     async with aclosing(_stream_changes(endpoints, watch, self._access.timeout)) as stream:
                         async for events in stream:
-                            retry.succeeded()
+                            retry.reset()
                             if events:
                                 yield events
-                except Unavailable as error:
-                    await retry.failed(error)
+                except StoreUnavailableError as error:
+                    await retry.wait_after(error)
         finally:
             self._watches.discard(watch)
             watch.caught_up.set()
@@ -134,29 +144,35 @@ class EtcdStore(SharedStore[Machines]):
     async def failing_members(self) -> dict[str, str]:
         return await self._require_open().failing_members()
 
-    async def _read_range(self, endpoints: Machines, request: rpc.RangeRequest) -> rpc.RangeResponse:
+    async def _read_range(self, endpoints: EtcdEndpoints, request: rpc.RangeRequest) -> rpc.RangeResponse:
         return await self._read(endpoints, lambda connection: connection.read_range(request))
 
-    async def _read(self, endpoints: Machines, call: Callable[[Connection], Awaitable[ResponseT]]) -> ResponseT:
+    async def _read(
+        self, endpoints: EtcdEndpoints, call: Callable[[EtcdConnection], Awaitable[ResponseT]]
+    ) -> ResponseT:
         """Make a call that changes nothing. Raises StoreUnavailableError."""
         reason = ""
         for _ in range(2):
             connection = await endpoints.connection()
             try:
-                with calling():
+                with raise_if_closed():
                     response = await call(connection)
             except rpc.AioRpcError as error:
-                reason = message(error)
-                if failure(error) is Failure.REJECTED:
+                reason = describe_error(error)
+                if classify_error(error) is CallFailureKind.REJECTED:
                     break
-                endpoints.leave(connection, reason)
+                endpoints.fail_over(connection, reason)
             else:
                 self._newest_revision = max(self._newest_revision, response.header.revision)
                 return response
-        raise Unavailable(f"etcd did not answer a read: {reason}")
+        raise StoreUnavailableError(f"etcd did not answer a read: {reason}")
 
     async def _transact(
-        self, endpoints: Machines, guards: Sequence[Guard], operations: Sequence[Operation], request: rpc.TxnRequest
+        self,
+        endpoints: EtcdEndpoints,
+        guards: Sequence[Guard],
+        operations: Sequence[Operation],
+        request: rpc.TxnRequest,
     ) -> int:
         reason = ""
         for _ in range(2):
@@ -165,35 +181,37 @@ class EtcdStore(SharedStore[Machines]):
             try:
                 response = await connection.commit(request)
             except rpc.AioRpcError as error:
-                reason = message(error)
-                if TOO_MANY in reason and len(guards) + len(operations) > MAX_PARTS:
+                reason = describe_error(error)
+                if TOO_MANY_OPERATIONS_TEXT in reason and len(guards) + len(operations) > MAX_COMMIT_PARTS:
                     raise self._lower_size_limit(connection) from error
-                match failure(error):
-                    case Failure.REJECTED:
+                match classify_error(error):
+                    case CallFailureKind.REJECTED:
                         break
-                    case Failure.FULL:
+                    case CallFailureKind.FULL:
                         raise await self._explain_no_space(endpoints, operations, seen) from error
-                    case Failure.RETRY:
-                        endpoints.leave(connection, reason)
-                    case Failure.UNKNOWN:
-                        endpoints.leave(connection, reason)
-                        raise OutcomeUnknown(f"etcd did not answer a commit: {reason}") from error
+                    case CallFailureKind.RETRY:
+                        endpoints.fail_over(connection, reason)
+                    case CallFailureKind.UNKNOWN:
+                        endpoints.fail_over(connection, reason)
+                        raise OutcomeUnknownError(f"etcd did not answer a commit: {reason}") from error
             else:
                 return self._handle_commit_response(guards, operations, response)
-        raise Unavailable(f"etcd rejected a commit: {reason}")
+        raise StoreUnavailableError(f"etcd rejected a commit: {reason}")
 
-    def _lower_size_limit(self, connection: Connection) -> TooLarge:
+    def _lower_size_limit(self, connection: EtcdConnection) -> CommitTooLargeError:
         """Lower the size limit of commits, because this member accepts less than the member that was tested when the
         store opened. Return the error for the commit that the member has rejected."""
-        if self.max_parts > MAX_PARTS:
-            self.max_parts = MAX_PARTS
+        if self.max_parts > MAX_COMMIT_PARTS:
+            self.max_parts = MAX_COMMIT_PARTS
             log.warning(
                 "etcd at %s takes only small transactions, which slows this server down: start each member with "
                 "--max-txn-ops=%d or more, then restart this server",
-                connection.machine,
-                TRANSACTION,
+                connection.endpoint,
+                MAX_TRANSACTION_OPERATIONS,
             )
-        return TooLarge(f"etcd at {connection.machine} takes at most {MAX_PARTS} guards and operations")
+        return CommitTooLargeError(
+            f"etcd at {connection.endpoint} takes at most {MAX_COMMIT_PARTS} guards and operations"
+        )
 
     def _handle_commit_response(
         self, guards: Sequence[Guard], operations: Sequence[Operation], response: rpc.TxnResponse
@@ -205,7 +223,7 @@ class EtcdStore(SharedStore[Machines]):
         if not response.succeeded:
             values = [result.response_range.kvs for result in response.responses]
             revisions = [kvs[0].mod_revision if kvs else 0 for kvs in values]
-            raise Conflict(
+            raise StoreConflictError(
                 next(guard.key for guard, actual in zip(guards, revisions, strict=True) if guard.revision != actual)
             )
         for watch in self._watches:
@@ -217,18 +235,20 @@ class EtcdStore(SharedStore[Machines]):
                 watch.require(revision)
         return revision
 
-    async def _explain_no_space(self, endpoints: Machines, operations: Sequence[Operation], seen: int) -> StoreError:
+    async def _explain_no_space(
+        self, endpoints: EtcdEndpoints, operations: Sequence[Operation], seen: int
+    ) -> StoreError:
         """Return the error for a commit that etcd answered with "no space". etcd checks its quota before and after it
         writes, so it may have written the commit. In that case a key that was put has a revision above `seen`."""
         put = next((operation.key for operation in operations if isinstance(operation, Put)), None)
         if put is not None:
             try:
                 response = await self._read_range(endpoints, rpc.RangeRequest(key=put.encode(), keys_only=True))
-            except Unavailable as error:
-                return OutcomeUnknown(f"etcd is full, and it is unknown whether it wrote a commit: {error}")
+            except StoreUnavailableError as error:
+                return OutcomeUnknownError(f"etcd is full, and it is unknown whether it wrote a commit: {error}")
             if response.kvs and response.kvs[0].mod_revision > seen:
-                return OutcomeUnknown("etcd is full; it may have written this commit before")
-        return StoreFull(
+                return OutcomeUnknownError("etcd is full; it may have written this commit before")
+        return StoreFullError(
             "etcd's space is used up: compact and defragment it or raise --quota-backend-bytes, then disarm its alarm"
         )
 
@@ -243,7 +263,7 @@ class _WatchProgress:
     def __init__(self, prefix: str, revision: int) -> None:
         self.prefix = prefix
         self.position = revision
-        self.last: Event | None = None
+        self.last: StoreEvent | None = None
         """The newest change read."""
         self.closing = asyncio.Event()
         self.caught_up = asyncio.Event()
@@ -264,30 +284,30 @@ class _WatchProgress:
 
 
 async def _stream_changes(
-    endpoints: Machines, watch: _WatchProgress, seconds: float
-) -> AsyncGenerator[list[Event], None]:
+    endpoints: EtcdEndpoints, watch: _WatchProgress, seconds: float
+) -> AsyncGenerator[list[StoreEvent], None]:
     """Yield the changes after `watch.position` until the connection breaks. The first list is empty and confirms that
     etcd has started the watch within `seconds`. Raises CompactedError, and StoreUnavailableError if the connection is
     lost."""
     connection = await endpoints.connection()
     call = connection.open_watch()
     try:
-        with calling():
+        with raise_if_closed():
             response = await _start_watch(call, watch, seconds)
             # A resumed watch receives its last event again. If that event differs, etcd's history has been replaced.
             expected_event = watch.last if watch.last and watch.last.revision == watch.position else None
             while response is not None:
                 if response.compact_revision:
-                    raise Compacted(f"changes after revision {watch.position} are no longer kept")
+                    raise CompactedError(f"changes after revision {watch.position} are no longer kept")
                 if response.canceled:
-                    endpoints.leave(connection, f"it ended a watch: {response.cancel_reason}")
-                    raise Unavailable(f"etcd ended a watch: {response.cancel_reason}")
+                    endpoints.fail_over(connection, f"it ended a watch: {response.cancel_reason}")
+                    raise StoreUnavailableError(f"etcd ended a watch: {response.cancel_reason}")
                 if response.created and response.header.revision < watch.position:
                     await _check_not_restored(connection, watch.position)
                 events = list(map(_to_event, response.events))
                 if events and expected_event is not None:
                     if expected_event not in events:
-                        raise Compacted(
+                        raise CompactedError(
                             f"etcd was restored from a backup: it has a different revision {watch.position}"
                         )
                     expected_event = None
@@ -299,15 +319,15 @@ async def _stream_changes(
                     watch.advance(max(watch.position, response.header.revision))
                 yield events
                 response = await anext(aiter(call), None)
-        endpoints.leave(connection, "it ended a watch")
-        raise Unavailable("etcd ended a watch")
+        endpoints.fail_over(connection, "it ended a watch")
+        raise StoreUnavailableError("etcd ended a watch")
     except TimeoutError:
         reason = f"it did not start a watch within {seconds:g} s"
-        endpoints.leave(connection, reason)
-        raise Unavailable(f"etcd at {connection.machine} can't be used: {reason}") from None
+        endpoints.fail_over(connection, reason)
+        raise StoreUnavailableError(f"etcd at {connection.endpoint} can't be used: {reason}") from None
     except rpc.AioRpcError as error:
-        endpoints.leave(connection, message(error))
-        raise Unavailable(message(error)) from error
+        endpoints.fail_over(connection, describe_error(error))
+        raise StoreUnavailableError(describe_error(error)) from error
     finally:
         connection.watches.discard(call)
         call.cancel()
@@ -327,14 +347,16 @@ async def _start_watch(call: rpc.WatchCall, watch: _WatchProgress, seconds: floa
         return await anext(aiter(call), None)
 
 
-async def _check_not_restored(connection: Connection, position: int) -> None:
+async def _check_not_restored(connection: EtcdConnection, position: int) -> None:
     """Raise CompactedError if the whole cluster is behind `position`: it was restored from a backup. A single member
     may just lag."""
     response = await connection.kv.Range(
-        rpc.RangeRequest(key=b"\0", keys_only=True), timeout=CHECKING, metadata=connection.metadata
+        rpc.RangeRequest(key=b"\0", keys_only=True),
+        timeout=REVISION_CHECK_TIMEOUT_SECONDS,
+        metadata=connection.metadata,
     )
     if response.header.revision < position:
-        raise Compacted(f"etcd was restored from a backup: revision {position} is gone")
+        raise CompactedError(f"etcd was restored from a backup: revision {position} is gone")
 
 
 def _build_transaction(guards: Sequence[Guard], operations: Sequence[Operation]) -> rpc.TxnRequest:
@@ -366,10 +388,10 @@ def _prefix_range(prefix: str) -> tuple[bytes, bytes]:
     return (start, start[:-1] + bytes([start[-1] + 1])) if start else (b"\0", b"\0")
 
 
-def _to_entry(found: rpc.KeyValue) -> Entry:
-    return Entry(found.key.decode(), found.value, found.mod_revision)
+def _to_entry(found: rpc.KeyValue) -> StoreEntry:
+    return StoreEntry(found.key.decode(), found.value, found.mod_revision)
 
 
-def _to_event(event: rpc.Event) -> Event:
+def _to_event(event: rpc.Event) -> StoreEvent:
     pair = event.kv
-    return Event(pair.key.decode(), pair.value if event.type == rpc.Event.PUT else None, pair.mod_revision)
+    return StoreEvent(pair.key.decode(), pair.value if event.type == rpc.Event.PUT else None, pair.mod_revision)

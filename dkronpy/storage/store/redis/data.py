@@ -19,16 +19,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from dkronpy.storage.store.contract import Entry, Event, Put
+from dkronpy.storage.store.contract import Put, StoreEntry, StoreEvent
 
 if TYPE_CHECKING:
     from dkronpy.storage.store.contract import Guard, Operation
 
-ENTRIES: Final = "{dkronpy}:entries"
-ORDER: Final = "{dkronpy}:order"
-STATE: Final = "{dkronpy}:state"
-CHANGES: Final = "{dkronpy}:changes"
-MARKS: Final = "{dkronpy}:marks"
+ENTRIES_KEY: Final = "{dkronpy}:entries"
+ORDER_KEY: Final = "{dkronpy}:order"
+STATE_KEY: Final = "{dkronpy}:state"
+CHANGES_KEY: Final = "{dkronpy}:changes"
+MARKS_KEY: Final = "{dkronpy}:marks"
 
 MARK_BYTES = 1 << 20
 """A mark is set whenever the stream has grown by about this size. The stream is only trimmed at marks."""
@@ -38,7 +38,7 @@ MARKS_KEPT = 16
 Command: TypeAlias = Sequence[str | bytes | int]
 """A Redis command with its arguments."""
 
-COMMIT: Final = """
+COMMIT_SCRIPT: Final = """
 -- ARGV: bytes between marks, marks kept, number of guards; key and revision of each guard; key and value of each
 -- operation. '=' precedes the value of a put; a deletion has an empty value.
 -- Returns the revision, or -n if guard n does not hold.
@@ -92,7 +92,7 @@ redis.call('HSET', state, 'revision', id, 'bytes', bytes)
 return revision
 """
 
-PAGE: Final = """
+PAGE_SCRIPT: Final = """
 -- ARGV: the range for ZRANGEBYLEX, the number of keys. Returns the revision, whether more keys follow, and the keys
 -- and values, each after its length.
 local entries, order, state = unpack(KEYS)
@@ -115,7 +115,17 @@ return {redis.call('HGET', state, 'revision') or '0', more and 1 or 0, table.con
 def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -> Command:
     """Return the keys and arguments of `COMMIT_SCRIPT`. Raises ValueError for a key that has no UTF-8 form (a lone
     surrogate)."""
-    command: list[str | bytes | int] = [5, ENTRIES, ORDER, STATE, CHANGES, MARKS, MARK_BYTES, MARKS_KEPT, len(guards)]
+    command: list[str | bytes | int] = [
+        5,
+        ENTRIES_KEY,
+        ORDER_KEY,
+        STATE_KEY,
+        CHANGES_KEY,
+        MARKS_KEY,
+        MARK_BYTES,
+        MARKS_KEPT,
+        len(guards),
+    ]
     for guard in guards:
         command += (guard.key.encode(), guard.revision)
     for operation in operations:
@@ -127,33 +137,33 @@ def page_arguments(prefix: str, after: str, limit: int) -> Command:
     """Return the keys and arguments of `PAGE_SCRIPT`. The byte 255 ends the range, because UTF-8 never uses it."""
     start, after_key = prefix.encode(), after.encode()
     first = b"(" + after_key if after_key >= start else b"[" + start
-    return [3, ENTRIES, ORDER, STATE, first, b"(" + start + b"\xff", limit]
+    return [3, ENTRIES_KEY, ORDER_KEY, STATE_KEY, first, b"(" + start + b"\xff", limit]
 
 
-class Logged(NamedTuple):
+class LoggedCommit(NamedTuple):
     """A commit from the stream, with the revision of the previous commit in `before`."""
 
     before: int
-    events: tuple[Event, ...]
+    events: tuple[StoreEvent, ...]
 
 
-def logged(entry: tuple[bytes, tuple[bytes, bytes]]) -> Logged:
+def decode_stream_entry(entry: tuple[bytes, tuple[bytes, bytes]]) -> LoggedCommit:
     """Decode an entry of the stream."""
     name, (before, packed) = entry
     revision = int(name.partition(b"-")[0])
-    events = tuple(Event(key, value[1:] if value else None, revision) for key, value in _unpack_pairs(packed))
-    return Logged(int(before), events)
+    events = tuple(StoreEvent(key, value[1:] if value else None, revision) for key, value in _unpack_pairs(packed))
+    return LoggedCommit(int(before), events)
 
 
-def page_entries(packed: bytes) -> tuple[Entry, ...]:
+def decode_page(packed: bytes) -> tuple[StoreEntry, ...]:
     """Decode the entries of a page."""
-    return tuple(entry(key, stored) for key, stored in _unpack_pairs(packed))
+    return tuple(decode_entry(key, stored) for key, stored in _unpack_pairs(packed))
 
 
-def entry(key: str, stored: bytes) -> Entry:
+def decode_entry(key: str, stored: bytes) -> StoreEntry:
     """Decode a key's value in the hash."""
     end = stored.index(b"=")
-    return Entry(key, stored[end + 1 :], int(stored[:end]))
+    return StoreEntry(key, stored[end + 1 :], int(stored[:end]))
 
 
 def _unpack_pairs(packed: bytes) -> Iterator[tuple[str, bytes]]:

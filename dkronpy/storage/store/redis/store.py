@@ -12,31 +12,37 @@ from typing import TYPE_CHECKING, Any
 
 from redis import RedisError as RedisError  # fails here if the package is missing
 
-from dkronpy.storage.store.connections import CommitTasks, Failure
+from dkronpy.storage.store.connections import CallFailureKind, CommitTasks
 from dkronpy.storage.store.contract import (
-    Compacted,
-    Conflict,
-    Entry,
-    OutcomeUnknown,
+    CompactedError,
+    OutcomeUnknownError,
     Page,
     Store,
-    StoreFull,
-    Unavailable,
+    StoreConflictError,
+    StoreEntry,
+    StoreFullError,
+    StoreUnavailableError,
     check_size,
 )
 from dkronpy.storage.store.redis.data import (
-    CHANGES,
-    COMMIT,
-    ENTRIES,
-    PAGE,
-    STATE,
+    CHANGES_KEY,
+    COMMIT_SCRIPT,
+    ENTRIES_KEY,
+    PAGE_SCRIPT,
+    STATE_KEY,
     commit_arguments,
-    entry,
-    logged,
+    decode_entry,
+    decode_page,
+    decode_stream_entry,
     page_arguments,
-    page_entries,
 )
-from dkronpy.storage.store.redis.machines import CommandRejected, Machines, information, machine_at, script_call
+from dkronpy.storage.store.redis.endpoints import (
+    CommandRejectedError,
+    RedisEndpoints,
+    fetch_info,
+    parse_redis_endpoint,
+    script_call,
+)
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 
@@ -45,12 +51,12 @@ if TYPE_CHECKING:
 
     from dkronpy.storage.store.contract import Guard, Operation, StoreAccess, StoreOptions
     from dkronpy.storage.store.redis.data import Command
-    from dkronpy.storage.store.redis.machines import Wire
+    from dkronpy.storage.store.redis.endpoints import RedisPipeline
     from dkronpy.storage.store.watches import Commit
 
 log = logging.getLogger(__name__)
 
-_GET_REVISION_COMMAND: Command = ["HGET", STATE, "revision"]
+_GET_REVISION_COMMAND: Command = ["HGET", STATE_KEY, "revision"]
 _STREAM_ENTRIES_PER_READ = 64
 
 
@@ -62,68 +68,68 @@ class RedisStore(ChangeLogStore["_RedisReader"]):
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
-        if not access.machines:
+        if not access.endpoints:
             raise ValueError("redis needs at least one address: write it as host:port")
-        self._addresses = [machine_at(endpoint) for endpoint in access.machines]
+        self._addresses = [parse_redis_endpoint(endpoint) for endpoint in access.endpoints]
         self._tls = any(endpoint.tls for endpoint in self._addresses) or any(access.tls_files)
         self._commits = CommitTasks()
         self._written_revision = 0
         """The newest revision of this store's own commits."""
 
     async def _connect(self, cleanup: AsyncExitStack) -> _RedisReader:
-        endpoints = Machines(self._addresses, self._access, tls=self._tls)
+        endpoints = RedisEndpoints(self._addresses, self._access, tls=self._tls)
         cleanup.push_async_callback(endpoints.close)
         await _warn_if_not_durable(await endpoints.connection(), self._access.timeout)
         reader = _RedisReader(endpoints, self._access.timeout)
-        self._watches = Watches(reader, self._access.patience)
+        self._watches = Watches(reader, self._access.resume_timeout)
         cleanup.push_async_callback(lambda: self._watches.close(self._written_revision, self._access.timeout))
         cleanup.push_async_callback(self._commits.finish)
         return reader
 
-    async def get(self, key: str) -> Entry | None:
-        stored = await self._require_open().read(["HGET", ENTRIES, key.encode()])
-        return None if stored is None else entry(key, stored)
+    async def get(self, key: str) -> StoreEntry | None:
+        stored = await self._require_open().read(["HGET", ENTRIES_KEY, key.encode()])
+        return None if stored is None else decode_entry(key, stored)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        command = script_call(PAGE, page_arguments(prefix, after, limit))
+        command = script_call(PAGE_SCRIPT, page_arguments(prefix, after, limit))
         revision, more, packed = await self._require_open().read(command)
-        return Page(page_entries(packed), int(revision), bool(more))
+        return Page(decode_page(packed), int(revision), bool(more))
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         check_size(guards, operations, self.max_parts)
-        command = script_call(COMMIT, commit_arguments(guards, operations))
+        command = script_call(COMMIT_SCRIPT, commit_arguments(guards, operations))
         return await self._commits.run(self._transact(self._require_open().endpoints, guards, command))
 
     async def failing_members(self) -> dict[str, str]:
         return await self._require_open().endpoints.failing_members()
 
-    async def _transact(self, endpoints: Machines, guards: Sequence[Guard], command: Command) -> int:
+    async def _transact(self, endpoints: RedisEndpoints, guards: Sequence[Guard], command: Command) -> int:
         reason = ""
         for _ in range(2):
             pipeline = await endpoints.connection()
             try:
                 revision: int = await pipeline.call(*command, seconds=self._access.timeout)
-            except OutcomeUnknown as error:
-                endpoints.leave(pipeline, str(error))
+            except OutcomeUnknownError as error:
+                endpoints.fail_over(pipeline, str(error))
                 raise
-            except CommandRejected as error:
+            except CommandRejectedError as error:
                 reason = str(error)
                 match error.failure:
-                    case Failure.REJECTED:
+                    case CallFailureKind.REJECTED:
                         break
-                    case Failure.FULL:
-                        raise StoreFull(
+                    case CallFailureKind.FULL:
+                        raise StoreFullError(
                             f"redis has no room: raise maxmemory, or free space on its disk ({reason})"
                         ) from error
                     case _:
-                        endpoints.leave(pipeline, reason)
+                        endpoints.fail_over(pipeline, reason)
             else:
                 if revision < 0:
                     # The script returns -n if guard n, counted from 1, does not hold.
-                    raise Conflict(guards[-revision - 1].key)
+                    raise StoreConflictError(guards[-revision - 1].key)
                 self._written_revision = max(self._written_revision, revision)
                 return revision
-        raise Unavailable(f"redis rejected a commit: {reason}")
+        raise StoreUnavailableError(f"redis rejected a commit: {reason}")
 
 
 def create(options: StoreOptions) -> Store:
@@ -133,7 +139,7 @@ def create(options: StoreOptions) -> Store:
 class _RedisReader:
     """Runs the store's read commands, and implements `ChangeLog` for its watches."""
 
-    def __init__(self, endpoints: Machines, timeout: float) -> None:
+    def __init__(self, endpoints: RedisEndpoints, timeout: float) -> None:
         self.endpoints = endpoints
         self._timeout = timeout
 
@@ -144,26 +150,26 @@ class _RedisReader:
             pipeline = await self.endpoints.connection()
             try:
                 return await pipeline.call(*command, seconds=self._timeout)
-            except OutcomeUnknown as error:
+            except OutcomeUnknownError as error:
                 reason = str(error)
-            except CommandRejected as error:
+            except CommandRejectedError as error:
                 reason = str(error)
-                if error.failure is not Failure.RETRY:
+                if error.failure is not CallFailureKind.RETRY:
                     break
-            self.endpoints.leave(pipeline, reason)
-        raise Unavailable(f"redis did not answer a read: {reason}")
+            self.endpoints.fail_over(pipeline, reason)
+        raise StoreUnavailableError(f"redis did not answer a read: {reason}")
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         # The revision is read first. Otherwise a commit between the two reads would look like a gap in the stream.
         newest = await self.read(_GET_REVISION_COMMAND)
-        entries = await self.read(["XRANGE", CHANGES, f"({revision}-0", "+", "COUNT", _STREAM_ENTRIES_PER_READ])
+        entries = await self.read(["XRANGE", CHANGES_KEY, f"({revision}-0", "+", "COUNT", _STREAM_ENTRIES_PER_READ])
         if not entries and int(newest or 0) != revision:
             raise _gap_error(revision)
         return _decode_consecutive(entries, revision)
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
         # XREAD blocks its connection, so it can't share the connection of the commits.
-        pipeline = await self.endpoints.second_connection()
+        pipeline = await self.endpoints.open_dedicated_connection()
         try:
             if int(await pipeline.call(*_GET_REVISION_COMMAND, seconds=self._timeout) or 0) < revision:
                 raise _gap_error(revision)
@@ -177,7 +183,7 @@ class _RedisReader:
                     "BLOCK",
                     block_ms,
                     "STREAMS",
-                    CHANGES,
+                    CHANGES_KEY,
                     after,
                 ]
                 entries = await pipeline.call(*command, seconds=2 * self._timeout)
@@ -185,8 +191,8 @@ class _RedisReader:
                 if commits:
                     revision = commits[-1][0].revision
                 yield commits
-        except (CommandRejected, OutcomeUnknown) as error:
-            raise Unavailable(f"redis did not return its changes: {error}") from error
+        except (CommandRejectedError, OutcomeUnknownError) as error:
+            raise StoreUnavailableError(f"redis did not return its changes: {error}") from error
         finally:
             await pipeline.close()
 
@@ -196,7 +202,7 @@ def _decode_consecutive(entries: Sequence[Any], revision: int) -> list[Commit]:
     `revision`."""
     commits: list[Commit] = []
     for stream_entry in entries:
-        before, events = logged(stream_entry)
+        before, events = decode_stream_entry(stream_entry)
         if before != revision:
             raise _gap_error(revision)
         commits.append(events)
@@ -204,28 +210,28 @@ def _decode_consecutive(entries: Sequence[Any], revision: int) -> list[Commit]:
     return commits
 
 
-def _gap_error(revision: int) -> Compacted:
-    return Compacted(f"changes after revision {revision} are no longer kept, or redis has lost that revision")
+def _gap_error(revision: int) -> CompactedError:
+    return CompactedError(f"changes after revision {revision} are no longer kept, or redis has lost that revision")
 
 
-async def _warn_if_not_durable(pipeline: Wire, timeout: float) -> None:
+async def _warn_if_not_durable(pipeline: RedisPipeline, timeout: float) -> None:
     """Log a warning if Redis may lose commits that it has answered. Raises StoreUnavailableError."""
     try:
-        if (await information(pipeline, timeout)).get("aof_enabled") == "0":
+        if (await fetch_info(pipeline, timeout)).get("aof_enabled") == "0":
             log.warning(
                 "redis at %s has no append-only file and loses commits when it restarts: start it with "
                 "--appendonly yes --appendfsync always",
-                pipeline.machine,
+                pipeline.endpoint,
             )
             return
         _, policy = await pipeline.call("CONFIG GET", "appendfsync", seconds=timeout)
-    except CommandRejected as error:
-        log.debug("redis at %s does not report how it keeps its data: %s", pipeline.machine, error)
-    except OutcomeUnknown as error:
-        raise Unavailable(str(error)) from error
+    except CommandRejectedError as error:
+        log.debug("redis at %s does not report how it keeps its data: %s", pipeline.endpoint, error)
+    except OutcomeUnknownError as error:
+        raise StoreUnavailableError(str(error)) from error
     else:
         if policy != b"always":
             log.warning(
                 "redis at %s may lose the last second if its machine fails: start it with --appendfsync always",
-                pipeline.machine,
+                pipeline.endpoint,
             )

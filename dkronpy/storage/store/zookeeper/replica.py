@@ -13,21 +13,21 @@ from typing import TYPE_CHECKING, Final
 from kazoo import exceptions
 from kazoo.protocol import serialization as zk
 
-from dkronpy.storage.store.contract import Compacted, Entry, Page, Unavailable
+from dkronpy.storage.store.contract import CompactedError, Page, StoreEntry, StoreUnavailableError
 from dkronpy.storage.store.zookeeper.tree import (
-    CONFIRMATION,
-    LOG,
-    LOG_NODES,
-    ROOT,
-    SHARDS,
-    Batch,
-    Image,
+    LOG_PATH,
+    MAX_LOG_NODES,
+    QUORUM_BARRIER,
+    ROOT_PATH,
+    SHARD_PATHS,
+    KeyIndex,
+    LogBatch,
+    build_empty_store,
     decode_batch,
-    founding,
-    key_named,
+    decode_node,
+    key_from_node_name,
     key_path,
     log_path,
-    read_node,
 )
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kazoo.security import ACL
 
     from dkronpy.storage.store.watches import Commit
-    from dkronpy.storage.store.zookeeper.session import Session
+    from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
 
 log = logging.getLogger(__name__)
 
@@ -45,21 +45,23 @@ _MAX_SINGLE_BATCH_READS: Final = 4
 _BATCHES_PER_WATCH_READ: Final = 100
 
 
-class Replica:
+class ZooKeeperReplica:
     """Keeps the key index up to date, and implements `ChangeLog`. New nodes get the access control lists `acl`.
     `on_applied` is called with the first revision and the contents of each new batch."""
 
-    def __init__(self, session: Session, acl: Sequence[ACL], on_applied: Callable[[int, Batch], None]) -> None:
+    def __init__(
+        self, session: ZooKeeperSession, acl: Sequence[ACL], on_applied: Callable[[int, LogBatch], None]
+    ) -> None:
         self._session = session
         self._acl = acl
         self._on_applied = on_applied
-        self._index: Image | None = None
+        self._index: KeyIndex | None = None
         self._updating: asyncio.Task[None] | None = None
         self._next_update: asyncio.Task[None] | None = None
         self._prefetch: asyncio.Task[None] | None = None
         self._log_changed = asyncio.Event()
         """The event is set when a batch was applied, or when the log may have a new batch."""
-        self._watcher = session.watcher(self._log_changed.set)
+        self._watcher = session.create_watcher(self._log_changed.set)
         self._listeners: dict[int, list[Commit]] = {}
         self._last_applied = 0
         """The first revision of the newest applied batch. It is kept when the index is rebuilt."""
@@ -67,14 +69,14 @@ class Replica:
     async def open(self) -> None:
         """Read the store, or create it if there is none. Raises StoreUnavailableError."""
         for _ in range(3):
-            root_node, log_node = await self._session.read([ROOT, LOG])
+            root_node, log_node = await self._session.read([ROOT_PATH, LOG_PATH])
             if log_node is not None:
                 await self.catch_up()
                 return
-            failed = await self._session.commit(founding(self._acl, root=root_node is None))
+            failed = await self._session.commit(build_empty_store(self._acl, root=root_node is None))
             if failed is not None and not isinstance(failed[1], exceptions.NodeExistsError):
-                raise Unavailable(f"can't create {ROOT} in ZooKeeper: {type(failed[1]).__name__}")
-        raise Unavailable(f"{ROOT} in ZooKeeper is incomplete: delete it, then restore a backup")
+                raise StoreUnavailableError(f"can't create {ROOT_PATH} in ZooKeeper: {type(failed[1]).__name__}")
+        raise StoreUnavailableError(f"{ROOT_PATH} in ZooKeeper is incomplete: delete it, then restore a backup")
 
     async def close(self) -> None:
         """Stop the updates under way."""
@@ -83,7 +85,7 @@ class Replica:
             update.cancel()
         await asyncio.gather(*updates, return_exceptions=True)
 
-    async def image(self) -> Image:
+    async def get_index(self) -> KeyIndex:
         """Return the index. It may be out of date: `catch_up` updates it."""
         if self._index is None:
             await self.catch_up()
@@ -100,26 +102,26 @@ class Replica:
             self._next_update.add_done_callback(lambda done: done.cancelled() or done.exception())
         await asyncio.shield(self._next_update)
 
-    async def learn(self, keys: Sequence[str]) -> None:
+    async def load_revisions(self, keys: Sequence[str]) -> None:
         """Read the revisions of keys that the index does not know."""
-        index = await self.image()
+        index = await self.get_index()
         for key, data in zip(keys, await self._session.read(list(map(key_path, keys))), strict=True):
             if data is not None:
-                index.learn(key, read_node(data)[0])
+                index.record_revision(key, decode_node(data)[0])
         await self.update()  # some revisions may be newer than the index
 
     def advance(self, first: int, data: bytes) -> None:
         """Apply the batch that begins with the revision `first`, if it is the batch that the index needs next."""
-        if self._index is not None and self._index.next == first:
+        if self._index is not None and self._index.next_revision == first:
             self._publish(first, self._index.apply(first, data))
 
-    def spoiled(self, reason: str) -> Unavailable:
+    def invalidate_index(self, reason: str) -> StoreUnavailableError:
         """Drop the index because it differs from ZooKeeper, and return the error to raise."""
-        log.error("%s in ZooKeeper differs from its log, reading all of it again: %s", ROOT, reason)
+        log.error("%s in ZooKeeper differs from its log, reading all of it again: %s", ROOT_PATH, reason)
         self._index = None
-        return Unavailable(f"something else has changed {ROOT} in ZooKeeper: {reason}")
+        return StoreUnavailableError(f"something else has changed {ROOT_PATH} in ZooKeeper: {reason}")
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         """Implement `Store.get`."""
         await self.catch_up()
         [data] = await self._session.read([key_path(key)])
@@ -127,15 +129,15 @@ class Replica:
             return None
         entry = _to_entry(key, data)
         if self._index is not None:
-            self._index.learn(key, entry.revision)
+            self._index.record_revision(key, entry.revision)
         return entry
 
-    async def page(self, prefix: str, after: str, limit: int) -> Page:
+    async def read_page(self, prefix: str, after: str, limit: int) -> Page:
         """Implement `Store.list`. Nodes are read one by one, some perhaps before a commit and some after it. Changes
         that arrive through the log in the meantime replace what was read."""
         await self.catch_up()
-        index = await self.image()
-        entries: dict[str, Entry] = {}
+        index = await self.get_index()
+        entries: dict[str, StoreEntry] = {}
         with self._collect_commits() as arrived:
             while True:
                 keys, more = index.page(prefix, after, limit)
@@ -145,27 +147,27 @@ class Replica:
                 for key, data in zip(missing, await self._session.read(list(map(key_path, missing))), strict=True):
                     if data is not None:
                         entries[key] = _to_entry(key, data)
-                        index.learn(key, entries[key].revision)
+                        index.record_revision(key, entries[key].revision)
                 await self.update()  # now the index is as new as what was read
                 if self._index is not index:
-                    raise Unavailable("too much has changed in ZooKeeper while keys were listed")
+                    raise StoreUnavailableError("too much has changed in ZooKeeper while keys were listed")
                 changed = {event.key: event for commit in arrived for event in commit}
                 for key in missing:
                     if key not in entries and key not in changed:
-                        raise self.spoiled(f"{key} is missing")
+                        raise self.invalidate_index(f"{key} is missing")
                 for key, event in changed.items():
                     entries.pop(key, None)
                     if event.value is not None:
-                        entries[key] = Entry(key, event.value, event.revision)
+                        entries[key] = StoreEntry(key, event.value, event.revision)
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         """Implement `ChangeLog.read_after`."""
         await self.update()
-        if (await self.image()).position <= revision:
+        if (await self.get_index()).position <= revision:
             return ()
         batches = await self._read_batches(revision, _BATCHES_PER_WATCH_READ)
         if not batches or batches[0][0] > revision + 1:
-            raise Compacted(f"changes after revision {revision} are no longer kept")
+            raise CompactedError(f"changes after revision {revision} are no longer kept")
         events = [commit for first, data in batches for commit in decode_batch(data).events(first)]
         return [commit for commit in events if commit and commit[0].revision > revision]
 
@@ -177,7 +179,7 @@ class Replica:
                 commits = [commit for commit in arrived if commit[0].revision > revision]
                 arrived.clear()
                 if not commits or commits[0][0].revision > revision + 1:
-                    commits = await self.after(revision)
+                    commits = await self.read_after(revision)
                 if commits:
                     yield commits
                     revision = commits[-1][0].revision
@@ -198,9 +200,9 @@ class Replica:
         if previous is not None:
             await asyncio.wait([previous])
         self._updating, self._next_update = self._next_update, None
-        await self.update(newest=True)
+        await self.update(linearizable=True)
 
-    async def update(self, *, newest: bool = False) -> None:
+    async def update(self, *, linearizable: bool = False) -> None:
         """Apply the log's new batches, and set a ZooKeeper watch for the next batch. With `linearizable`, first have a
         quorum confirm that this session sees all earlier commits."""
         for count in itertools.count():
@@ -208,11 +210,11 @@ class Replica:
                 await self._load()
             index = self._index
             # The order matters: if the newest batch exists after its successor did not, it was the newest.
-            requests = zk.Exists(log_path(index.next), self._watcher), zk.Exists(log_path(index.tail), None)
-            barrier = [CONFIRMATION] if newest and count == 0 else []
-            *_, successor, tail = await self._session.ask(*barrier, *requests)
+            requests = zk.Exists(log_path(index.next_revision), self._watcher), zk.Exists(log_path(index.tail), None)
+            barrier = [QUORUM_BARRIER] if linearizable and count == 0 else []
+            *_, successor, tail = await self._session.request(*barrier, *requests)
             if successor is not None and count < _MAX_SINGLE_BATCH_READS:
-                await self.step()
+                await self.apply_next_batch()
             elif successor is not None:  # stop at the current end: other servers may never stop writing
                 batches = await self._read_batches(index.position)
                 for first, data in batches:
@@ -226,9 +228,9 @@ class Replica:
                 log.warning("this server is too far behind ZooKeeper's log, reading the whole store again")
                 self._index = None
 
-    async def step(self) -> None:
+    async def apply_next_batch(self) -> None:
         """Apply the next batch, if there is one."""
-        first = (await self.image()).next
+        first = (await self.get_index()).next_revision
         [data] = await self._session.read([log_path(first)])
         if data is not None:
             self.advance(first, data)
@@ -236,36 +238,36 @@ class Replica:
     def read_ahead(self) -> None:
         """Start reading the next batch in the background, so that a later `apply_through` finishes sooner."""
         if self._prefetch is None or self._prefetch.done():
-            self._prefetch = asyncio.create_task(self.step())
+            self._prefetch = asyncio.create_task(self.apply_next_batch())
             # An error is ignored, because `apply_through` tries again.
             self._prefetch.add_done_callback(lambda done: done.cancelled() or done.exception())
 
-    async def reach(self, first: int) -> None:
+    async def apply_through(self, first: int) -> None:
         """Apply the batch that begins with the revision `first`. It must exist, and all earlier batches must be
         applied."""
         if self._prefetch is not None and not self._prefetch.done():
             await asyncio.wait([self._prefetch])
-        if (await self.image()).next <= first:
-            await self.step()
+        if (await self.get_index()).next_revision <= first:
+            await self.apply_next_batch()
 
     async def _load(self) -> None:
         """Read all keys without their values. The log has the changes made in the meantime."""
         batches = await self._read_batches(0)
-        folders = await self._session.children(*SHARDS)
+        folders = await self._session.list_children(*SHARD_PATHS)
         if self._index is not None or not batches:  # another task has loaded it, or all batches were trimmed meanwhile
             return
-        self._index = index = Image()
+        self._index = index = KeyIndex()
         for first, data in batches:
             batch = index.apply(first, data)
             if first > self._last_applied > 0:
                 self._publish(first, batch)
         self._last_applied = index.tail
-        index.fill(key_named(name) for names in folders for name in names)
+        index.fill(key_from_node_name(name) for names in folders for name in names)
 
-    async def _read_batches(self, revision: int, limit: int = LOG_NODES) -> list[tuple[int, bytes]]:
+    async def _read_batches(self, revision: int, limit: int = MAX_LOG_NODES) -> list[tuple[int, bytes]]:
         """Return the first revision and the data of the oldest consecutive batches that have commits after
         `revision`."""
-        [names] = await self._session.children(LOG)
+        [names] = await self._session.list_children(LOG_PATH)
         first_revisions = sorted(map(int, names))
         start = max(bisect_right(first_revisions, revision + 1) - 1, 0)
         first_revisions = first_revisions[start : start + limit]
@@ -279,7 +281,7 @@ class Replica:
                 batches.append((first, data))
         return batches
 
-    def _publish(self, first: int, batch: Batch) -> None:
+    def _publish(self, first: int, batch: LogBatch) -> None:
         self._last_applied = first
         self._on_applied(first, batch)
         for commits in self._listeners.values():
@@ -287,6 +289,6 @@ class Replica:
         self._log_changed.set()
 
 
-def _to_entry(key: str, data: bytes) -> Entry:
-    revision, value = read_node(data)
-    return Entry(key, value, revision)
+def _to_entry(key: str, data: bytes) -> StoreEntry:
+    revision, value = decode_node(data)
+    return StoreEntry(key, value, revision)

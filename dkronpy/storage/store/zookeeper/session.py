@@ -22,8 +22,8 @@ from kazoo.protocol import serialization as zk
 from kazoo.protocol.states import KazooState
 from kazoo.retry import KazooRetry
 
-from dkronpy.storage.store.contract import StoreFull, Unavailable
-from dkronpy.storage.store.zookeeper.tree import ROOT
+from dkronpy.storage.store.contract import StoreFullError, StoreUnavailableError
+from dkronpy.storage.store.zookeeper.tree import ROOT_PATH
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 _kazoo_log = log.getChild("kazoo")
 _kazoo_log.setLevel(logging.ERROR)  # it warns about each failed connection
 
-PORT: Final = 2181
+DEFAULT_PORT: Final = 2181
 _FIRST_RECONNECT_SECONDS, _MAX_RECONNECT_SECONDS = 0.05, 0.5
 _NODES_PER_READ: Final = 100
 _CONNECTION_ERRORS: Final = (
@@ -46,11 +46,11 @@ _CONNECTION_ERRORS: Final = (
 )
 
 
-class Lost(Unavailable):
+class RequestLostError(StoreUnavailableError):
     """ZooKeeper did not answer a request. The request may or may not have been carried out."""
 
 
-class Session:
+class ZooKeeperSession:
     """A session with the ensemble at `addresses`, each `host:port`.
 
     A request waits up to `seconds` for a connection and just as long for an answer.
@@ -65,7 +65,7 @@ class Session:
         self._timeout = seconds
         self._loop = asyncio.get_running_loop()
         self._connected = asyncio.Event()
-        self.answered = 0.0
+        self.last_response_at = 0.0
         """The time on the event loop's clock at which the newest response arrived."""
         self._sockets = _SocketHandler(tls, seconds, self._on_connection)
         self._client = KazooClient(
@@ -81,37 +81,39 @@ class Session:
     async def open(self) -> None:
         """Connect. Raises StoreUnavailableError. Call `close` even if this fails."""
         self._client.start_async()
-        await self.connected()
+        await self.wait_connected()
 
     async def close(self) -> None:
         """End the session. Requests under way fail with RequestLostError."""
         stopping = asyncio.create_task(asyncio.to_thread(self._client.stop))
         await asyncio.wait([stopping], timeout=self._timeout / 2)
-        self._sockets.cut(self._sockets.number)  # in case the machine does not even answer the end of the session
+        self._sockets.cut(
+            self._sockets.connection_number
+        )  # in case the machine does not even answer the end of the session
         await stopping
         self._client.close()
 
-    async def ask(self, *requests: zk.Request) -> list[Any]:
+    async def request(self, *requests: zk.Request) -> list[Any]:
         """Send requests together, and again over a new connection if the first one is lost. Return their answers.
         ZooKeeper carries them out in this order. Raises StoreUnavailableError."""
         try:
             return await self._request_once(*requests)
-        except Lost:
+        except RequestLostError:
             return await self._request_once(*requests)
 
     async def read(self, paths: Sequence[str]) -> list[bytes | None]:
         """Return the data of each node, or None if it is missing. The nodes are not read as one snapshot."""
         chunks = [paths[start : start + _NODES_PER_READ] for start in range(0, len(paths), _NODES_PER_READ)]
-        responses = await self.ask(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
+        responses = await self.request(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
         values = [data for response in responses for data in response]
         for data in values:
             if isinstance(data, exceptions.KazooException):
                 raise _translate_error(data)
         return values
 
-    async def children(self, *paths: str) -> list[list[str]]:
+    async def list_children(self, *paths: str) -> list[list[str]]:
         """Return the names of these nodes' children."""
-        return await self.ask(*(zk.GetChildren(path, None) for path in paths))
+        return await self.request(*(zk.GetChildren(path, None) for path in paths))
 
     async def commit(self, operations: Sequence[Any]) -> tuple[int, exceptions.ZookeeperError] | None:
         """Carry out all operations or none. If one fails, return its number and its error. Raises StoreUnavailableError
@@ -119,9 +121,9 @@ class Session:
         [results] = await self._request_once(zk.Transaction(operations))
         for number, result in enumerate(results):
             if isinstance(result, exceptions.QuotaExceededError):
-                raise StoreFull(
-                    f"ZooKeeper's quota for {ROOT} is used up: raise it in zkCli.sh with 'setquota -B BYTES {ROOT}' or "
-                    f"'setquota -N NODES {ROOT}'. Even deleting jobs needs room"
+                raise StoreFullError(
+                    f"ZooKeeper's quota for {ROOT_PATH} is used up: raise it in zkCli.sh with 'setquota -B BYTES {ROOT_PATH}' or "
+                    f"'setquota -N NODES {ROOT_PATH}'. Even deleting jobs needs room"
                 )
             if isinstance(result, exceptions.NoAuthError):
                 raise _translate_error(result)
@@ -132,19 +134,19 @@ class Session:
                 return number, result
         return None
 
-    def watcher(self, notify: Callable[[], None]) -> Callable[[WatchedEvent], None]:
+    def create_watcher(self, notify: Callable[[], None]) -> Callable[[WatchedEvent], None]:
         """Return the watcher for a request that sets a watch. ZooKeeper calls it once, on a change or when the
         connection is lost, and it then calls `notify`."""
         return lambda _: _call_soon(self._loop, notify)
 
-    def trouble(self) -> str:
+    def describe_failure(self) -> str:
         """Return why ZooKeeper can't be used, with a reason for each endpoint if there is no connection."""
         if self._connected.is_set():
             return "it is too slow"
         reasons = self._sockets.reasons
         return "; ".join(f"{each}: {reasons.get(each, 'no such host, or not tried yet')}" for each in self._addresses)
 
-    async def trouble_at(self, address: str) -> str:
+    async def diagnose(self, address: str) -> str:
         """Return why a member does not serve clients, or an empty string if it does."""
         try:
             async with asyncio.timeout(self._timeout):
@@ -159,7 +161,7 @@ class Session:
             return str(error) or f"no answer within {self._timeout:g} s"
         return "it is not part of a majority" if b"not currently serving" in status else ""
 
-    async def connected(self) -> None:
+    async def wait_connected(self) -> None:
         """Wait for a connection. Raises StoreUnavailableError."""
         if self._connected.is_set():
             return
@@ -167,24 +169,26 @@ class Session:
             async with asyncio.timeout(self._timeout):
                 await self._connected.wait()
         except TimeoutError:
-            raise Unavailable(f"ZooKeeper can't be reached: {self.trouble()}") from None
+            raise StoreUnavailableError(f"ZooKeeper can't be reached: {self.describe_failure()}") from None
 
     async def _request_once(self, *requests: zk.Request) -> list[Any]:
-        await self.connected()
+        await self.wait_connected()
         responses = await asyncio.gather(*map(self._send, requests))
-        self.answered = self._loop.time()
+        self.last_response_at = self._loop.time()
         return responses
 
     def _send(self, request: zk.Request) -> asyncio.Future[Any]:
         response = _PendingResponse(self._loop)
-        overdue = self._loop.call_later(self._timeout, self._time_out_request, response, self._sockets.number)
+        overdue = self._loop.call_later(
+            self._timeout, self._time_out_request, response, self._sockets.connection_number
+        )
         response.future.add_done_callback(lambda _: overdue.cancel())
         # kazoo's own methods, such as get_async, do the same but pass answers through one more thread.
         self._client._call(request, response)
         return response.future
 
     def _time_out_request(self, response: _PendingResponse, number: int) -> None:
-        response.future.set_exception(Lost(f"ZooKeeper did not answer within {self._timeout:g} s"))
+        response.future.set_exception(RequestLostError(f"ZooKeeper did not answer within {self._timeout:g} s"))
         self._sockets.cut(number)
 
     def _on_connection(self, number: int) -> None:
@@ -199,12 +203,12 @@ class Session:
     def _on_state_change(self, state: KazooState) -> None:
         """Track whether the session is connected. kazoo's thread calls this."""
         if state == KazooState.CONNECTED:
-            log.info("connected to ZooKeeper at %s", self._sockets.machine)
+            log.info("connected to ZooKeeper at %s", self._sockets.endpoint)
             self._sockets.reasons.clear()
             _call_soon(self._loop, self._connected.set)
         else:
             if state == KazooState.SUSPENDED:
-                log.warning("lost the connection to ZooKeeper at %s", self._sockets.machine)
+                log.warning("lost the connection to ZooKeeper at %s", self._sockets.endpoint)
             _call_soon(self._loop, self._connected.clear)
 
 
@@ -244,9 +248,9 @@ class _SocketHandler(SequentialThreadingHandler):
         self._tls = tls
         self._timeout = seconds
         self._socket: socket.socket | None = None
-        self.number = 0
+        self.connection_number = 0
         """The number of the current connection."""
-        self.machine = ""
+        self.endpoint = ""
         """The `host:port` of the current connection."""
         self.reasons: dict[str, str] = {}
         """The reason why there is no connection to an endpoint, by `host:port`."""
@@ -264,14 +268,14 @@ class _SocketHandler(SequentialThreadingHandler):
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # This reason applies until the session is established, which clears all reasons.
         self.reasons[name] = "it does not answer as ZooKeeper does"
-        self._socket, self.machine = connected, name
-        self.number += 1
-        self._on_connection(self.number)
+        self._socket, self.endpoint = connected, name
+        self.connection_number += 1
+        self._on_connection(self.connection_number)
         return connected
 
     def cut(self, number: int) -> None:
         """Cut a connection if it is still the current one."""
-        if self._socket is not None and number == self.number:
+        if self._socket is not None and number == self.connection_number:
             with suppress(OSError):  # it is already closed
                 self._socket.shutdown(socket.SHUT_RDWR)
 
@@ -311,14 +315,14 @@ class _MultiRead:
 def _translate_error(error: Exception) -> Exception:
     """Translate an error of kazoo into a store error. Return other errors unchanged."""
     if isinstance(error, _CONNECTION_ERRORS):
-        return Lost(f"the connection to ZooKeeper was lost: {type(error).__name__}")
+        return RequestLostError(f"the connection to ZooKeeper was lost: {type(error).__name__}")
     if isinstance(error, exceptions.NoAuthError):
-        return Unavailable(
+        return StoreUnavailableError(
             "ZooKeeper denies access to /dkronpy: give the backend-username and password that created it, or let an "
             "administrator reset its access control lists"
         )
     if isinstance(error, exceptions.UnimplementedError):
-        return Unavailable("this ZooKeeper is too old: 3.6 or later is needed")
+        return StoreUnavailableError("this ZooKeeper is too old: 3.6 or later is needed")
     if isinstance(error, exceptions.KazooException):
-        return Unavailable(f"ZooKeeper answered with an error: {type(error).__name__} {error}")
+        return StoreUnavailableError(f"ZooKeeper answered with an error: {type(error).__name__} {error}")
     return error

@@ -15,27 +15,27 @@ from typing import TYPE_CHECKING, Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
-from dkronpy.storage.store.connections import failing, split_machines, tls_context
-from dkronpy.storage.store.contract import Store, TooLarge, check_size
+from dkronpy.storage.store.connections import create_tls_context, find_failing_endpoints, parse_endpoints
+from dkronpy.storage.store.contract import CommitTooLargeError, Store, check_size
 from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
-from dkronpy.storage.store.zookeeper.replica import Replica
-from dkronpy.storage.store.zookeeper.session import PORT, Lost, Session
-from dkronpy.storage.store.zookeeper.tree import MAX_REQUEST, weight
-from dkronpy.storage.store.zookeeper.writer import LogWriter
-from dkronpy.util.tls.outgoing import renewed_context
+from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
+from dkronpy.storage.store.zookeeper.session import DEFAULT_PORT, RequestLostError, ZooKeeperSession
+from dkronpy.storage.store.zookeeper.tree import MAX_REQUEST_BYTES, estimate_request_bytes
+from dkronpy.storage.store.zookeeper.writer import ZooKeeperWriter
+from dkronpy.util.tls.outgoing import reloading_context
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.storage.store.contract import Entry, Guard, Operation, Page, StoreAccess, StoreOptions
+    from dkronpy.storage.store.contract import Guard, Operation, Page, StoreAccess, StoreEntry, StoreOptions
 
 log = logging.getLogger(__name__)
 
 _OPEN_RETRY_SECONDS: Final = 0.2
 
 
-class ZooKeeperStore(ChangeLogStore[LogWriter]):
+class ZooKeeperStore(ChangeLogStore[ZooKeeperWriter]):
     """The endpoints are members of the ensemble: `host:port`, or `https://host:port` for TLS. If the settings name a
     user, only that user can access the nodes that the store creates (scheme `digest`).
 
@@ -44,55 +44,55 @@ class ZooKeeperStore(ChangeLogStore[LogWriter]):
 
     def __init__(self, access: StoreAccess) -> None:
         super().__init__(access)
-        self._addresses, self._tls = split_machines(access, "ZooKeeper", PORT)
+        self._addresses, self._tls = parse_endpoints(access, "ZooKeeper", DEFAULT_PORT)
         if access.password and not access.user:
             raise ValueError("ZooKeeper needs a user for the password: add backend-username")
         self._login = f"{access.user}:{access.password}" if access.user else None
 
-    async def _connect(self, cleanup: AsyncExitStack) -> LogWriter:
-        tls = tls_context("ZooKeeper", self._access, renewed_context) if self._tls else None
+    async def _connect(self, cleanup: AsyncExitStack) -> ZooKeeperWriter:
+        tls = create_tls_context("ZooKeeper", self._access, reloading_context) if self._tls else None
         acl = OPEN_ACL_UNSAFE if self._login is None else CREATOR_ALL_ACL
-        session = Session(self._addresses, tls=tls, login=self._login, seconds=self._access.timeout)
+        session = ZooKeeperSession(self._addresses, tls=tls, login=self._login, seconds=self._access.timeout)
         cleanup.push_async_callback(session.close)
         await session.open()
-        writer = LogWriter(session, acl, self._access.timeout)
+        writer = ZooKeeperWriter(session, acl, self._access.timeout)
         cleanup.push_async_callback(writer.replica.close)
         await self._open_replica(writer.replica)
-        self._watches = Watches(writer.replica, self._access.patience)
-        cleanup.push_async_callback(lambda: self._watches.close(writer.newest, self._access.timeout))
+        self._watches = Watches(writer.replica, self._access.resume_timeout)
+        cleanup.push_async_callback(lambda: self._watches.close(writer.written_revision, self._access.timeout))
         cleanup.push_async_callback(writer.close)
         return writer
 
-    async def _open_replica(self, replica: Replica) -> None:
+    async def _open_replica(self, replica: ZooKeeperReplica) -> None:
         """Read the store, and retry if a slow machine loses a request."""
-        deadline = time.monotonic() + self._access.patience
+        deadline = time.monotonic() + self._access.resume_timeout
         while True:
             try:
                 return await replica.open()
-            except Lost as error:
+            except RequestLostError as error:
                 if time.monotonic() > deadline:
                     raise
                 log.info("can't read the store in ZooKeeper yet, retrying: %s", error)
                 await asyncio.sleep(_OPEN_RETRY_SECONDS)
 
-    async def get(self, key: str) -> Entry | None:
+    async def get(self, key: str) -> StoreEntry | None:
         return await self._require_open().replica.get(key)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        return await self._require_open().replica.page(prefix, after, limit)
+        return await self._require_open().replica.read_page(prefix, after, limit)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         check_size(guards, operations)
-        if (size := weight(operations)) > MAX_REQUEST:
-            raise TooLarge(
-                f"ZooKeeper accepts at most {MAX_REQUEST} bytes at once; this commit has {size} with its paths"
+        if (size := estimate_request_bytes(operations)) > MAX_REQUEST_BYTES:
+            raise CommitTooLargeError(
+                f"ZooKeeper accepts at most {MAX_REQUEST_BYTES} bytes at once; this commit has {size} with its paths"
             )
         return await self._require_open().commit(guards, operations)
 
     async def failing_members(self) -> dict[str, str]:
         """Probe only the endpoints in the settings, because ZooKeeper's member list often lacks the client ports."""
         session = self._require_open().session
-        return await failing(self._addresses, session.trouble_at)
+        return await find_failing_endpoints(self._addresses, session.diagnose)
 
 
 def create(options: StoreOptions) -> Store:

@@ -34,7 +34,7 @@ from zlib import crc32
 import msgspec
 from kazoo.protocol import serialization as zk
 
-from dkronpy.storage.store.contract import Event, Put
+from dkronpy.storage.store.contract import Put, StoreEvent
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -43,17 +43,17 @@ if TYPE_CHECKING:
 
     from dkronpy.storage.store.contract import Guard, Operation
 
-ROOT: Final = "/dkronpy"
-KEYS: Final = f"{ROOT}/keys"
-LOG: Final = f"{ROOT}/log"
-TURN: Final = f"{ROOT}/turn"
-SHARDS: Final = tuple(f"{KEYS}/{number:02x}" for number in range(64))
+ROOT_PATH: Final = "/dkronpy"
+KEYS_PATH: Final = f"{ROOT_PATH}/keys"
+LOG_PATH: Final = f"{ROOT_PATH}/log"
+TURN_PATH: Final = f"{ROOT_PATH}/turn"
+SHARD_PATHS: Final = tuple(f"{KEYS_PATH}/{number:02x}" for number in range(64))
 """With 64 folders and a million keys, listing a folder stays below 1 MB, ZooKeeper's limit for a packet."""
 
-LOG_NODES: Final = 2_000
-LOG_BYTES: Final = 4 << 20
+MAX_LOG_NODES: Final = 2_000
+MAX_LOG_BYTES: Final = 4 << 20
 """The oldest batches are deleted when the log reaches either limit. Watches that resume read the log."""
-MAX_REQUEST: Final = 1_000_000
+MAX_REQUEST_BYTES: Final = 1_000_000
 """The size limit of a transaction. ZooKeeper's own limit, jute.maxbuffer, is 1,048,575."""
 _MAX_BATCH_BYTES: Final = 500_000
 """A transaction that has reached this many bytes accepts no more commits."""
@@ -65,7 +65,7 @@ _ANY_VERSION: Final = -1
 _UNKNOWN_REVISION: Final = -1
 """Placeholder for a revision that has not been read yet."""
 
-CONFIRMATION: Final = zk.Transaction([zk.CheckVersion(LOG, _ANY_VERSION)])
+QUORUM_BARRIER: Final = zk.Transaction([zk.CheckVersion(LOG_PATH, _ANY_VERSION)])
 """A transaction that changes nothing, but that a quorum has to accept. Afterwards the session's reads see every commit
 that was confirmed to any server before. ZooKeeper's `sync` does not ask the quorum: a leader that has been replaced,
 but has not noticed yet, would answer it and then return old data."""
@@ -74,7 +74,7 @@ Change = tuple[str, bytes | None]
 """A key and its new value, or None if it is deleted."""
 
 
-class Batch(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LogBatch(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A node of the log. `nonce` identifies the transaction that wrote it. `oldest` is the first revision of the oldest
     batch that this transaction kept. `commits` holds the changes of each commit, and is never empty."""
 
@@ -82,41 +82,41 @@ class Batch(msgspec.Struct, frozen=True, array_like=True, gc=False):
     oldest: int
     commits: list[list[Change]]
 
-    def events(self, first: int) -> list[tuple[Event, ...]]:
+    def events(self, first: int) -> list[tuple[StoreEvent, ...]]:
         """Return the events of each commit; the first commit has revision `first`."""
         return [
-            tuple(Event(key, value, revision) for key, value in changes)
+            tuple(StoreEvent(key, value, revision) for key, value in changes)
             for revision, changes in enumerate(self.commits, first)
         ]
 
 
 _encode: Final = msgspec.msgpack.Encoder().encode
-decode_batch: Final = msgspec.msgpack.Decoder(Batch).decode
+decode_batch: Final = msgspec.msgpack.Decoder(LogBatch).decode
 
 
 @lru_cache(1 << 12)
 def key_path(key: str) -> str:
     """Return the path of a key's node. The `=` keeps the node's name from being empty, `.` or `..`."""
-    return f"{SHARDS[crc32(key.encode()) % len(SHARDS)]}/={quote(key, safe='')}"
+    return f"{SHARD_PATHS[crc32(key.encode()) % len(SHARD_PATHS)]}/={quote(key, safe='')}"
 
 
-def key_named(name: str) -> str:
+def key_from_node_name(name: str) -> str:
     """Return the key of the node with this name."""
     return unquote(name[1:])
 
 
 def log_path(first: int) -> str:
     """Return the path of a batch's node."""
-    return f"{LOG}/{first:020d}"
+    return f"{LOG_PATH}/{first:020d}"
 
 
-def read_node(data: bytes) -> tuple[int, bytes]:
+def decode_node(data: bytes) -> tuple[int, bytes]:
     """Return the revision and the value in a key's node."""
     revision, _, value = data.partition(b"\n")
     return int(revision), value
 
 
-def weight(operations: Iterable[Operation]) -> int:
+def estimate_request_bytes(operations: Iterable[Operation]) -> int:
     """Return an upper bound of the bytes that these operations add to a transaction."""
     return sum(
         _CHANGE_OVERHEAD_BYTES
@@ -127,14 +127,14 @@ def weight(operations: Iterable[Operation]) -> int:
     )
 
 
-def founding(acl: Sequence[ACL], *, root: bool) -> list[zk.Create]:
+def build_empty_store(acl: Sequence[ACL], *, root: bool) -> list[zk.Create]:
     """Return the operations that create an empty store; with `root`, also its top node."""
-    first = _encode(Batch(b"", 1, [[]]))
-    nodes = [(path, b"") for path in (*([ROOT] if root else []), KEYS, *SHARDS, LOG, TURN)]
+    first = _encode(LogBatch(b"", 1, [[]]))
+    nodes = [(path, b"") for path in (*([ROOT_PATH] if root else []), KEYS_PATH, *SHARD_PATHS, LOG_PATH, TURN_PATH)]
     return [zk.Create(path, data, acl, 0) for path, data in [*nodes, (log_path(1), first)]]
 
 
-class Image:
+class KeyIndex:
     """The keys as of the newest known batch: their names in order, and their revisions as far as they were read."""
 
     def __init__(self) -> None:
@@ -155,11 +155,11 @@ class Image:
         self._names = sorted(self._revisions)
 
     @property
-    def next(self) -> int:
+    def next_revision(self) -> int:
         """The first revision of the next batch."""
         return self.position + 1
 
-    def apply(self, first: int, data: bytes) -> Batch:
+    def apply(self, first: int, data: bytes) -> LogBatch:
         """Apply the next batch."""
         batch = decode_batch(data)
         for revision, changes in enumerate(batch.commits, first):
@@ -172,16 +172,16 @@ class Image:
             self._bytes -= self._log.popleft()[1]
         return batch
 
-    def learn(self, key: str, revision: int) -> None:
+    def record_revision(self, key: str, revision: int) -> None:
         """Record the revision that was read from a key's node. A revision ahead of the index will come with the log."""
         if self._revisions.get(key) == _UNKNOWN_REVISION and revision <= self.position:
             self._revisions[key] = revision
 
-    def unread(self, guards: Iterable[Guard]) -> list[str]:
+    def keys_to_read(self, guards: Iterable[Guard]) -> list[str]:
         """Return the keys whose nodes must be read before these guards can be compared."""
         return [guard.key for guard in guards if guard.revision and self._revisions.get(guard.key) == _UNKNOWN_REVISION]
 
-    def broken(self, guards: Iterable[Guard]) -> str | None:
+    def find_failed_guard(self, guards: Iterable[Guard]) -> str | None:
         """Return the first key whose guard does not hold."""
         return next((g.key for g in guards if self._revisions.get(g.key, 0) != g.revision), None)
 
@@ -195,18 +195,22 @@ class Image:
         keys = [key for key in listed[:limit] if key.startswith(prefix)]
         return keys, len(listed) > limit and listed[limit].startswith(prefix)
 
-    def superfluous(self) -> list[int]:
+    def batches_to_trim(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
         to_trim: list[int] = []
         count, size = len(self._log), self._bytes
         for first, length in self._log:
-            if (count < LOG_NODES and size < LOG_BYTES) or len(to_trim) == _MAX_TRIMMED_BATCHES or first == self.tail:
+            if (
+                (count < MAX_LOG_NODES and size < MAX_LOG_BYTES)
+                or len(to_trim) == _MAX_TRIMMED_BATCHES
+                or first == self.tail
+            ):
                 break
             to_trim.append(first)
             count, size = count - 1, size - length
         return to_trim
 
-    def after(self, trimmed: int) -> int:
+    def oldest_after_trim(self, trimmed: int) -> int:
         """Return the first revision of the oldest batch that remains once `trimmed` batches are deleted."""
         return self._log[trimmed][0]
 
@@ -219,26 +223,26 @@ class Image:
             del self._names[bisect_left(self._names, key)]
 
 
-class Verdict(Enum):
+class DraftResult(Enum):
     """The result of adding a commit to a draft."""
 
-    TAKEN = "taken"
-    BROKEN = "broken"
+    ADDED = "taken"
+    GUARD_FAILED = "broken"
     """A guard does not hold, as far as the index shows."""
     UNCHANGED = "unchanged"
     """The commit's guards hold, but it changes nothing, as far as the index shows."""
-    LATER = "later"
+    DEFERRED = "later"
     """The commit must wait for the next transaction: it depends on commits in this draft, or the draft is full."""
 
 
 class TransactionDraft:
     """A transaction in preparation. Its commits become the batch that follows the newest batch in `index`."""
 
-    LINKS: Final = 2
+    CHAIN_OPERATION_COUNT: Final = 2
     """The number of operations at the start that fail if another batch came first."""
 
-    def __init__(self, index: Image, nonce: bytes) -> None:
-        self.first = index.next
+    def __init__(self, index: KeyIndex, nonce: bytes) -> None:
+        self.first = index.next_revision
         self.nonce = nonce
         self._index = index
         self._commits: list[list[Change]] = []
@@ -249,39 +253,41 @@ class TransactionDraft:
     def __len__(self) -> int:
         return len(self._commits)
 
-    def add(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> Verdict:
+    def add(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> DraftResult:
         """Add a commit if possible. The index must know the revisions of the guarded keys."""
         if any(guard.key in self._changes for guard in guards):
-            return Verdict.LATER
-        if self._index.broken(guards) is not None:
-            return Verdict.BROKEN
+            return DraftResult.DEFERRED
+        if self._index.find_failed_guard(guards) is not None:
+            return DraftResult.GUARD_FAILED
         changes: list[Change] = [
             (op.key, op.value if isinstance(op, Put) else None)
             for op in operations
             if isinstance(op, Put) or self._exists(op.key)
         ]
         if not changes:
-            return Verdict.LATER if any(op.key in self._changes for op in operations) else Verdict.UNCHANGED
-        added = weight(operations)
+            return DraftResult.DEFERRED if any(op.key in self._changes for op in operations) else DraftResult.UNCHANGED
+        added = estimate_request_bytes(operations)
         if self._commits and self._size + added > _MAX_BATCH_BYTES:
-            return Verdict.LATER
+            return DraftResult.DEFERRED
         self._size += added
         self._changes |= {key: (self.first + len(self), value) for key, value in changes}
         self._commits.append(changes)
-        return Verdict.TAKEN
+        return DraftResult.ADDED
 
-    def batch(self) -> bytes:
+    def encode_batch(self) -> bytes:
         """Return the data of the log's new node."""
-        oldest = self._index.after(len(self._index.superfluous()))
-        return _encode(Batch(self.nonce, oldest, self._commits))
+        oldest = self._index.oldest_after_trim(len(self._index.batches_to_trim()))
+        return _encode(LogBatch(self.nonce, oldest, self._commits))
 
-    def requests(self, batch: bytes, acl: Sequence[ACL]) -> list[zk.CheckVersion | zk.Create | zk.SetData | zk.Delete]:
+    def build_requests(
+        self, batch: bytes, acl: Sequence[ACL]
+    ) -> list[zk.CheckVersion | zk.Create | zk.SetData | zk.Delete]:
         """Return the transaction's operations."""
         return [
             zk.CheckVersion(log_path(self._index.tail), _ANY_VERSION),
             zk.Create(log_path(self.first), batch, acl, 0),
             *_build_key_writes(self._index, self._changes, acl),
-            *(zk.Delete(log_path(first), _ANY_VERSION) for first in self._index.superfluous()),
+            *(zk.Delete(log_path(first), _ANY_VERSION) for first in self._index.batches_to_trim()),
         ]
 
     def _exists(self, key: str) -> bool:
@@ -290,7 +296,7 @@ class TransactionDraft:
 
 
 def _build_key_writes(
-    index: Image, changes: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
+    index: KeyIndex, changes: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
 ) -> Iterable[zk.Create | zk.SetData | zk.Delete]:
     for key, (revision, value) in changes.items():
         if value is not None:

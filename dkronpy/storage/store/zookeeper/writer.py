@@ -13,11 +13,22 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kazoo.protocol import serialization as zk
 
-from dkronpy.storage.store.connections import LEADS, ROUNDS, SLOW, WriteTurns
-from dkronpy.storage.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable, renews
-from dkronpy.storage.store.zookeeper.replica import Replica
-from dkronpy.storage.store.zookeeper.session import Lost
-from dkronpy.storage.store.zookeeper.tree import TURN, TransactionDraft, Verdict
+from dkronpy.storage.store.connections import (
+    ASSUME_LEADER_SECONDS,
+    COMMIT_TIMEOUT_FACTOR,
+    SLOW_TRANSACTION_SECONDS,
+    WriteTurns,
+)
+from dkronpy.storage.store.contract import (
+    OutcomeUnknownError,
+    StoreConflictError,
+    StoreError,
+    StoreUnavailableError,
+    is_lease_renewal,
+)
+from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
+from dkronpy.storage.store.zookeeper.session import RequestLostError
+from dkronpy.storage.store.zookeeper.tree import TURN_PATH, DraftResult, TransactionDraft
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,8 +37,8 @@ if TYPE_CHECKING:
     from kazoo.security import ACL
 
     from dkronpy.storage.store.contract import Guard, Operation
-    from dkronpy.storage.store.zookeeper.session import Session
-    from dkronpy.storage.store.zookeeper.tree import Batch, Image
+    from dkronpy.storage.store.zookeeper.session import ZooKeeperSession
+    from dkronpy.storage.store.zookeeper.tree import KeyIndex, LogBatch
 
 log = logging.getLogger(__name__)
 
@@ -44,50 +55,50 @@ _MAX_TURN_WAIT_SECONDS: Final = 0.2
 _TURN_POLL_SECONDS: Final = 0.002
 
 
-class Fairness:
+class WriteFairness:
     """Asks for a turn when this server keeps losing races, and waits while another server has its turn."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: ZooKeeperSession) -> None:
         self._session = session
         self._watching = False
         self._watch_task: asyncio.Task[None] | None = None
-        self._watcher = session.watcher(self._on_turn_requested)
+        self._watcher = session.create_watcher(self._on_turn_requested)
         self._losses = 0
         self._expects_own_request = False
         self._peer_wants_turn = False
 
-    async def wait(self, replica: Replica) -> None:
+    async def wait(self, replica: ZooKeeperReplica) -> None:
         """If another server has asked for a turn, wait until it has written. Raises StoreUnavailableError."""
         if not self._peer_wants_turn:
             return
         self._peer_wants_turn = False
-        position = (await replica.image()).position
+        position = (await replica.get_index()).position
         with suppress(TimeoutError):
             async with asyncio.timeout(_MAX_TURN_WAIT_SECONDS):
-                while (await replica.image()).position == position:
+                while (await replica.get_index()).position == position:
                     await asyncio.sleep(_TURN_POLL_SECONDS)
                     await replica.update()
 
-    def won(self) -> None:
+    def record_win(self) -> None:
         """Record that this server's transaction succeeded, and watch for other servers that ask for a turn."""
         self._losses = 0
         if not self._watching:
             self._watching = True
             self._watch_task = asyncio.create_task(self._watch())
 
-    async def lost(self) -> None:
+    async def record_loss(self) -> None:
         """Record that another server's transaction came first, and ask for a turn if it is time. Raises
         StoreUnavailableError."""
         self._losses += 1
         if self._losses % _LOSSES_BEFORE_REQUEST == 0:
             # If this server watches the node, it must not mistake its own change for another server's request.
             self._expects_own_request = self._watching
-            await self._session.ask(zk.SetData(TURN, b"", -1))
+            await self._session.request(zk.SetData(TURN_PATH, b"", -1))
 
     async def _watch(self) -> None:
         try:
-            await self._session.ask(zk.Exists(TURN, self._watcher))
-        except Unavailable:
+            await self._session.request(zk.Exists(TURN_PATH, self._watcher))
+        except StoreUnavailableError:
             self._watching = False  # the next transaction tries again
 
     def _on_turn_requested(self) -> None:
@@ -131,19 +142,19 @@ class _SentTransaction:
     commits: Sequence[_PendingCommit]
 
 
-class LogWriter:
+class ZooKeeperWriter:
     """Accepts commits and gives each its outcome within `seconds`. That time is extended while ZooKeeper keeps
     responding."""
 
-    def __init__(self, session: Session, acl: Sequence[ACL], seconds: float) -> None:
+    def __init__(self, session: ZooKeeperSession, acl: Sequence[ACL], seconds: float) -> None:
         self.session = session
-        self.replica = Replica(session, acl, self._on_batch_applied)
+        self.replica = ZooKeeperReplica(session, acl, self._on_batch_applied)
         self._acl = acl
         self._timeout = seconds
         self._waiting: dict[_PendingCommit, None] = {}  # in the order of their arrival
         self._attempts: dict[bytes, _SentTransaction] = {}
         """The transactions with an unknown outcome, by nonce. All of them are for the same position in the log."""
-        self._fairness = Fairness(session)
+        self._fairness = WriteFairness(session)
         self._turns = WriteTurns()
         self._loop = asyncio.get_running_loop()
         self._paused_until = 0.0
@@ -153,16 +164,16 @@ class LogWriter:
         self._leader_wrote = asyncio.Event()
         """The event is set when a batch of the leader is applied, and when this server becomes the leader."""
         self._writing: asyncio.Task[None] | None = None
-        self.newest = 0
+        self.written_revision = 0
         """The newest revision of this store's own commits."""
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Implement `Store.commit`."""
         commit = _PendingCommit(guards, operations, self._loop.create_future())
-        deadline = self._loop.time() + ROUNDS * self._timeout
+        deadline = self._loop.time() + COMMIT_TIMEOUT_FACTOR * self._timeout
         commit.timer = self._loop.call_later(self._timeout, self._on_timeout, commit, deadline)
-        if renews(operations):
-            self._turns.renewing(commit.future)
+        if is_lease_renewal(operations):
+            self._turns.record_renewal(commit.future)
             self._leader_wrote.set()
             self._waiting = {commit: None} | self._waiting
         else:
@@ -185,7 +196,7 @@ class LogWriter:
             self._writing.cancel()
             await asyncio.gather(self._writing, return_exceptions=True)
 
-    def _on_batch_applied(self, first: int, batch: Batch) -> None:
+    def _on_batch_applied(self, first: int, batch: LogBatch) -> None:
         """Resolve the attempts for this position in the log. Only the attempt with the batch's nonce has succeeded."""
         if batch.nonce.endswith(_LEADER_NONCE_SUFFIX):
             self._leader_wrote_at = self._loop.time()
@@ -196,7 +207,7 @@ class LogWriter:
                 for revision, commit in enumerate(attempt.commits, first):
                     commit.open_attempts -= 1
                     if nonce == batch.nonce and not commit.future.done():
-                        self.newest = revision
+                        self.written_revision = revision
                         commit.future.set_result(revision)
 
     async def _write(self) -> None:
@@ -204,7 +215,7 @@ class LogWriter:
             while self._waiting:
                 try:
                     await self._write_batch()
-                except Unavailable as error:
+                except StoreUnavailableError as error:
                     log.debug("retrying commits: %s", error)
                     await asyncio.sleep(_RETRY_DELAY_SECONDS)
                 for _ in range(2):  # callers that just got an answer may commit again: include it
@@ -221,29 +232,29 @@ class LogWriter:
         retried."""
         if self._attempts:
             await self.replica.catch_up()
-            self._fail_trimmed_attempts(await self.replica.image())
+            self._fail_trimmed_attempts(await self.replica.get_index())
         await self._fairness.wait(self.replica)
-        await self.session.connected()
-        index = await self.replica.image()
-        if unread := [key for commit in self._waiting for key in index.unread(commit.guards)]:
-            await self.replica.learn(unread)
+        await self.session.wait_connected()
+        index = await self.replica.get_index()
+        if unread := [key for commit in self._waiting for key in index.keys_to_read(commit.guards)]:
+            await self.replica.load_revisions(unread)
             return
-        draft = TransactionDraft(index, os.urandom(8) + (_LEADER_NONCE_SUFFIX if self._turns.leads else b""))
+        draft = TransactionDraft(index, os.urandom(8) + (_LEADER_NONCE_SUFFIX if self._turns.is_leader else b""))
         included: list[_PendingCommit] = []
         needs_catch_up = False
         for commit in tuple(self._waiting):
             if commit.future.done():
                 continue
             match draft.add(commit.guards, commit.operations):
-                case Verdict.TAKEN:
+                case DraftResult.ADDED:
                     included.append(commit)
-                case Verdict.LATER:
+                case DraftResult.DEFERRED:
                     pass
-                case Verdict.BROKEN if commit.index_is_current:
-                    commit.future.set_exception(Conflict(index.broken(commit.guards) or ""))
-                case Verdict.UNCHANGED if commit.index_is_current:
+                case DraftResult.GUARD_FAILED if commit.index_is_current:
+                    commit.future.set_exception(StoreConflictError(index.find_failed_guard(commit.guards) or ""))
+                case DraftResult.UNCHANGED if commit.index_is_current:
                     commit.future.set_result(index.position)
-                case Verdict.BROKEN | Verdict.UNCHANGED:
+                case DraftResult.GUARD_FAILED | DraftResult.UNCHANGED:
                     needs_catch_up = True
         if included:
             await self._send(draft, included)
@@ -254,14 +265,14 @@ class LogWriter:
                 commit.index_is_current = True
 
     async def _send(self, draft: TransactionDraft, included: Sequence[_PendingCommit]) -> None:
-        batch = draft.batch()
+        batch = draft.encode_batch()
         self._attempts[draft.nonce] = _SentTransaction(draft.first, included)
         for commit in included:
             commit.open_attempts += 1
         accepted, sent = tuple(self._waiting), self._loop.time()
         try:
-            failed = await self._transact(draft.requests(batch, self._acl))
-        except Lost:
+            failed = await self._transact(draft.build_requests(batch, self._acl))
+        except RequestLostError:
             # The outcome is unknown, so the attempt stays registered until the log shows whether it was written.
             raise
         except StoreError as error:
@@ -270,27 +281,32 @@ class LogWriter:
         seconds = self._loop.time() - sent
         if failed is None:
             self.replica.advance(draft.first, batch)
-            self._fairness.won()
+            self._fairness.record_win()
             for commit in accepted:  # the success proves that the index was up to date
                 commit.index_is_current = True
-        elif failed[0] >= TransactionDraft.LINKS:
+        elif failed[0] >= TransactionDraft.CHAIN_OPERATION_COUNT:
             self._fail_attempt(
-                draft.nonce, self.replica.spoiled(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}")
+                draft.nonce,
+                self.replica.invalidate_index(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}"),
             )
         else:
-            if seconds < SLOW:
-                await self._fairness.lost()
-            await self.replica.reach(draft.first)
-        if seconds >= SLOW and not self._turns.leads and sent - self._leader_wrote_at < LEADS:
+            if seconds < SLOW_TRANSACTION_SECONDS:
+                await self._fairness.record_loss()
+            await self.replica.apply_through(draft.first)
+        if (
+            seconds >= SLOW_TRANSACTION_SECONDS
+            and not self._turns.is_leader
+            and sent - self._leader_wrote_at < ASSUME_LEADER_SECONDS
+        ):
             await self._yield_to_leader(seconds)
         elif failed is None:
-            await self._turns.after_own(seconds)
+            await self._turns.pause_after_write(seconds)
         self._paused_until = self._loop.time()
 
     async def _transact(self, requests: Sequence[Any]) -> tuple[int, ZookeeperError] | None:
         """Commit a transaction. If that is slow, prefetch the batch that takes this position in the log. A later read
         would have to wait behind the requests of other tasks, which are just as slow."""
-        timer = self._loop.call_later(SLOW / 2, self.replica.read_ahead)
+        timer = self._loop.call_later(SLOW_TRANSACTION_SECONDS / 2, self.replica.read_ahead)
         try:
             return await self.session.commit(requests)
         finally:
@@ -311,10 +327,10 @@ class LogWriter:
         for commit in self._attempts.pop(nonce).commits:
             commit.open_attempts -= 1
             if not commit.future.done():
-                unknown = OutcomeUnknown(f"ZooKeeper rejected a commit that it may have written before: {error}")
+                unknown = OutcomeUnknownError(f"ZooKeeper rejected a commit that it may have written before: {error}")
                 commit.future.set_exception(unknown if commit.open_attempts else copy(error))
 
-    def _fail_trimmed_attempts(self, index: Image) -> None:
+    def _fail_trimmed_attempts(self, index: KeyIndex) -> None:
         """Fail the attempts whose position was trimmed from the log, because their outcome can't be learned any
         more."""
         for nonce, attempt in list(self._attempts.items()):
@@ -324,12 +340,12 @@ class LogWriter:
                     commit.open_attempts -= 1
                     if not commit.future.done():
                         commit.future.set_exception(
-                            OutcomeUnknown("ZooKeeper's log no longer shows whether a commit was written")
+                            OutcomeUnknownError("ZooKeeper's log no longer shows whether a commit was written")
                         )
 
     def _on_timeout(self, commit: _PendingCommit, deadline: float) -> None:
         """Fail a commit that has waited too long. Until `deadline`, keep waiting if ZooKeeper serves other requests."""
-        due = min(max(self.session.answered, self._paused_until) + self._timeout, deadline)
+        due = min(max(self.session.last_response_at, self._paused_until) + self._timeout, deadline)
         if due > self._loop.time():
             commit.timer = self._loop.call_at(due, self._on_timeout, commit, deadline)
         else:
@@ -338,5 +354,5 @@ class LogWriter:
     def _give_up(self, commit: _PendingCommit) -> None:
         if commit.future.done():
             return
-        error_type = OutcomeUnknown if commit.open_attempts else Unavailable
-        commit.future.set_exception(error_type(f"ZooKeeper did not answer a commit: {self.session.trouble()}"))
+        error_type = OutcomeUnknownError if commit.open_attempts else StoreUnavailableError
+        commit.future.set_exception(error_type(f"ZooKeeper did not answer a commit: {self.session.describe_failure()}"))

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.features.browser import PHONE, WIDE, Browser
 from tests.support.forked import ROOT
@@ -45,7 +45,7 @@ def imported(dashboard: Dashboard, job: str, states: list[str]) -> None:
     records: list[dict[str, Any]] = []
     for back, state in enumerate(states, 1):
         due = now - back * DAY
-        times = {"started_at": rfc3339(due), "finished_at": rfc3339(due + 5 * SECOND)}
+        times = {"started_at": format_rfc3339(due), "finished_at": format_rfc3339(due + 5 * SECOND)}
         records.append({"group": due, "node_name": "s1", "state": state, "exit_code": int(state != "success"), **times})
     dashboard.server.call("POST", f"/v1/jobs/{job}/executions", records)
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from dkronpy.core.options.hidden_options import HIDDEN
+from dkronpy.core.options.hidden_options import HIDDEN_MARKER
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.jobs.test_forms import choose, shows_error
 from tests.support.waiting import until
@@ -77,7 +77,7 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     dashboard.open("/edit/query")
     browser.find("#field-executor_config-password-help", "Leave this as it is to keep it")
     browser.find("#field-executor_config-password-warning", "dkron secret set query-password")
-    assert browser.script("return document.querySelector('#field-executor_config-password').value") == HIDDEN
+    assert browser.script("return document.querySelector('#field-executor_config-password').value") == HIDDEN_MARKER
     browser.fill("#field-executor_config-statement", "SELECT 2")
     browser.click("button", "Save…")
     browser.click("dialog button", "Save")

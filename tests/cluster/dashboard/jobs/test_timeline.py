@@ -10,7 +10,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.features.browser import PHONE, WIDE, Browser
@@ -50,7 +50,7 @@ def night(dashboard: Dashboard) -> Generator[Dashboard]:
         dashboard.job(name, schedule=daily(due), timezone="UTC", concurrency_groups=["night"], tags=tags)
         began = due - DAY
         run: dict[str, Any] = {"group": began, "node_name": node["Name"], "state": "success", "exit_code": 0}
-        times = {"started_at": rfc3339(began), "finished_at": rfc3339(began + 50 * MINUTE)}
+        times = {"started_at": format_rfc3339(began), "finished_at": format_rfc3339(began + 50 * MINUTE)}
         until(partial(import_run, server, name, run | times), 60, "the run is imported")
     until(lambda: server.call("GET", "/v1/timeline/overlaps?group=night")["total"], 60, "the lengths are known")
     yield dashboard

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.agents import showcase
 from tests.support.features.browser import PHONE, WIDE, Browser
@@ -104,7 +104,9 @@ def test_a_comparison_says_what_it_lacks(dashboard: Dashboard) -> None:
     due = (int(time.time()) - 3600) * SECOND
     past = {"group": due, "node_name": "old", "state": "success", "output": "old\n"}
     server.call(
-        "POST", "/v1/jobs/lacking/executions", [{**past, "started_at": rfc3339(due), "finished_at": rfc3339(due)}]
+        "POST",
+        "/v1/jobs/lacking/executions",
+        [{**past, "started_at": format_rfc3339(due), "finished_at": format_rfc3339(due)}],
     )
     dashboard.open(f"/jobs/lacking/compare/{long}?with=1-1-gone")
     browser.shows("One of the runs is no longer kept.")

@@ -13,7 +13,7 @@ import pytest
 from dkronpy.client import Client
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.sources.cron.crontabs import GIVEN_BACK
+from dkronpy.features.migration.sources.cron.crontabs import ROLLBACK_NOTE_PATTERN
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.migration.real_cron import MINUTE, NEEDS, RealCron
 from tests.support.processes import HOST
@@ -109,7 +109,10 @@ def test_each_fire_runs_once(make_cluster: Callable[..., Cluster], tmp_path: Pat
         assert scene.taken() == len(NAMES)
         scene.next_minute()
         scene.switch("give-back", lambda: fires_wait(cluster.any()))  # and here before that
-        assert [GIVEN_BACK.sub("", text) for text in (scene.file.read_text(), cron.listed())] == [system, own]
+        assert [ROLLBACK_NOTE_PATTERN.sub("", text) for text in (scene.file.read_text(), cron.listed())] == [
+            system,
+            own,
+        ]
         scene.next_minute()
         end = cron.now() - 5 * SECOND
         cron.rest()

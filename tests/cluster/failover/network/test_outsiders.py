@@ -14,8 +14,15 @@ import msgspec
 import pytest
 from aiohttp import ClientSession, WSMsgType
 
-from dkronpy.cluster.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcome, greet
-from dkronpy.core.values.times import rfc3339
+from dkronpy.cluster.rpc.channel import (
+    NONCE_BYTES,
+    ChannelError,
+    ClientHello,
+    HandshakeSecret,
+    ServerHello,
+    client_handshake,
+)
+from dkronpy.core.values.times import format_rfc3339
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.agents.serf import serf_agent
 from tests.support.mentions import Mentions
@@ -49,7 +56,7 @@ def test_a_plain_serf_member_gets_no_jobs(cluster: Cluster, tmp_path: Path) -> N
         cluster.any().call("PATCH", "/v1/jobs/everywhere", {"disabled": True})
         assert not cluster.disagreements(since, int(time.time()))
         assert ran() == {node.name for node in cluster.nodes}
-        elsewhere = {e["node_name"] for e in cluster.any().executions(f"since={rfc3339(since * SECOND)}")}
+        elsewhere = {e["node_name"] for e in cluster.any().executions(f"since={format_rfc3339(since * SECOND)}")}
         assert "bare" not in elsewhere
         assert "lane" not in serf.logged()
     cluster.any().call("DELETE", "/v1/jobs/everywhere")
@@ -91,14 +98,14 @@ async def _try_without_key(session: ClientSession, url: str, lane: str) -> None:
     for key in (None, b"o" * 32):
         async with session.ws_connect(url) as socket:
             with pytest.raises(ChannelError, match="key"):
-                await greet(socket, lane, "s1", lambda key=key: [] if key is None else [key], Any)
+                await client_handshake(socket, lane, "s1", lambda key=key: [] if key is None else [key], Any)
     for answer in (_wrong_proof, _reflected, _nothing):
         async with session.ws_connect(url) as socket:
-            hello = msgspec.msgpack.encode(Hello(lane, 1, 1, "s1", os.urandom(NONCE_BYTES), b""))
+            hello = msgspec.msgpack.encode(ClientHello(lane, 1, 1, "s1", os.urandom(NONCE_BYTES), b""))
             await socket.send_bytes(hello)
             frame = await socket.receive(timeout=30)
             assert frame.type is WSMsgType.BINARY
-            await socket.send_bytes(answer(hello, msgspec.msgpack.decode(frame.data, type=Welcome)))
+            await socket.send_bytes(answer(hello, msgspec.msgpack.decode(frame.data, type=ServerHello)))
             await socket.send_bytes(msgspec.msgpack.encode([["Attach", "x", 10**9, "s1"]]))
             assert (await socket.receive(timeout=30)).type in (WSMsgType.CLOSE, WSMsgType.CLOSED, WSMsgType.ERROR)
     rng = random.Random(url)
@@ -108,17 +115,17 @@ async def _try_without_key(session: ClientSession, url: str, lane: str) -> None:
             assert (await socket.receive(timeout=30)).type in (WSMsgType.CLOSE, WSMsgType.CLOSED, WSMsgType.ERROR)
 
 
-def _wrong_proof(hello: bytes, welcome: Welcome) -> bytes:
-    return Secret(b"o" * 32, hello + msgspec.msgpack.encode(msgspec.structs.replace(welcome, proof=b""))).proof(
-        "client"
-    )
+def _wrong_proof(hello: bytes, welcome: ServerHello) -> bytes:
+    return HandshakeSecret(
+        b"o" * 32, hello + msgspec.msgpack.encode(msgspec.structs.replace(welcome, proof=b""))
+    ).proof("client")
 
 
-def _reflected(_: bytes, welcome: Welcome) -> bytes:
+def _reflected(_: bytes, welcome: ServerHello) -> bytes:
     return welcome.proof
 
 
-def _nothing(_: bytes, __: Welcome) -> bytes:
+def _nothing(_: bytes, __: ServerHello) -> bytes:
     return b""
 
 

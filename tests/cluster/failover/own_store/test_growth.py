@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
@@ -47,7 +47,9 @@ def fill(server: ClusterNode, hook: str) -> None:
     server.call("POST", "/v1/jobs", {"name": "old", "retention": {"count": 10_000}, **job})
     server.call("POST", "/v1/jobs/old/run", {"at": "2099-01-01T00:00:00Z"})
     groups = [time.time_ns() - (RUNS - number) * SECOND for number in range(RUNS)]
-    runs = [{"group": group, "finished_at": rfc3339(group), "success": True, "output": "done"} for group in groups]
+    runs = [
+        {"group": group, "finished_at": format_rfc3339(group), "success": True, "output": "done"} for group in groups
+    ]
     runs[0]["output"] = OUTPUT
     for start in range(0, RUNS, 1000):
         server.call("POST", "/v1/jobs/old/executions?count", runs[start : start + 1000])
@@ -95,7 +97,7 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
     verdict = first.judge(since, end)
     assert (verdict.missed, verdict.doubled) == ([], [])
     assert first.disagreements(since, end) == []
-    span = f"until={rfc3339(end * SECOND)}"
+    span = f"until={format_rfc3339(end * SECOND)}"
     assert_soon(
         lambda: [*s1.executions(span)] == [*s2.executions(span)] == [*s3.executions(span)], 60, "all histories agree"
     )

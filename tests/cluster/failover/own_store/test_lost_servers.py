@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.storage.backup.file import Value, read
+from dkronpy.storage.backup.file import BackupValue, read_backup
 from tests.cluster.operations.test_backup import dkron
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.mentions import Mentions
@@ -145,7 +145,7 @@ def test_a_backup_of_one_server_restores_all(three: Cluster, tmp_path: Path) -> 
         server.signal(signal.SIGTERM)
     assert [server.wait(60) for server in three.servers] == [0, 0, 0]
     dkron("backup", stopped, f"--data-dir={s2.data}")
-    assert "roles/after" in [line.key for line in read(Path(stopped)) if isinstance(line, Value)]
+    assert "roles/after" in [line.key for line in read_backup(Path(stopped)) if isinstance(line, BackupValue)]
 
     assert "belongs to a cluster" in dkron("restore", running, f"--data-dir={s1.data}", code=1)
     dkron("restore", running, f"--data-dir={s1.data}", "--overwrite")

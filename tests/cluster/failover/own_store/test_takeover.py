@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.conftest import sample
 from tests.support.agents.cluster import Cluster
 from tests.support.migration import dkron_directory as dkron
@@ -22,7 +22,7 @@ def leave_directories(cluster: Cluster, last: int) -> None:
     tick = {
         "name": "job0",
         "schedule": "* * * * * *",
-        "next": rfc3339((last + 1) * SECOND),
+        "next": format_rfc3339((last + 1) * SECOND),
         "tags": {"server": "true:1"},
         "executor": "shell",
         "executor_config": {"shell": "true", "command": cluster.note},

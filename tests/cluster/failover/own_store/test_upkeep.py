@@ -14,7 +14,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.cluster.failover.network.test_rotation import done
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.network import Network
@@ -32,7 +32,12 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
     server.call("POST", "/v1/jobs", {"name": "loud", "executor": "external", "schedule": "@yearly"})
 
     def write(group: int) -> bool:
-        run = {"group": group, "finished_at": rfc3339(group), "success": True, "output": os.urandom(125_000).hex()}
+        run = {
+            "group": group,
+            "finished_at": format_rfc3339(group),
+            "success": True,
+            "output": os.urandom(125_000).hex(),
+        }
         try:
             server.call("POST", "/v1/jobs/loud/executions", [run])
         except HTTPError as error:

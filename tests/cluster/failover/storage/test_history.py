@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster
 from tests.support.machine import measured
@@ -59,7 +59,7 @@ def test_no_record_is_lost_when_the_database_is_paused_and_killed(
         assert verdict.silent_at_most(1.5)
 
         # Every run and its output is in the database, not only in flight.
-        span = f"since={rfc3339(since * SECOND)}&until={rfc3339(until_ * SECOND - 1)}"
+        span = f"since={format_rfc3339(since * SECOND)}&until={format_rfc3339(until_ * SECOND - 1)}"
         leader = cluster.wait_for_leader()
 
         def wrong() -> list[str]:

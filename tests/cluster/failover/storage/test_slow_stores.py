@@ -12,7 +12,7 @@ from urllib.error import HTTPError
 import pytest
 
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.store.redis.data import COMMIT
+from dkronpy.storage.store.redis.data import COMMIT_SCRIPT
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.faults.proxy import Proxy
 from tests.support.faults.store_faults import opened
@@ -25,7 +25,7 @@ COMMITS = {
     "consul": rb"PUT /v1/txn HTTP",
     "dynamodb": rb"\.TransactWriteItems",
     "etcd": rb"",  # HTTP/2 compresses the method's name, so reads are as slow
-    "redis": hashlib.sha1(COMMIT.encode(), usedforsecurity=False).hexdigest().encode(),
+    "redis": hashlib.sha1(COMMIT_SCRIPT.encode(), usedforsecurity=False).hexdigest().encode(),
     "zookeeper": rb"(?s)\0\0\0\x0e\0\0\0.\0\xff\xff\xff\xff",  # `multi`, and the header of its first operation
 }
 """What marks a commit among the requests to each store."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.auth.roles import Level
+from dkronpy.core.model.auth.roles import RoleLevel
 from tests.support.agents.api_node import NODE
 from tests.support.agents.signed_in import Person, SignedIn
 from tests.support.operations import Operation, operations
@@ -26,11 +26,11 @@ LEAST = {
 OF_ALL_JOBS = {"view-all", "edit-all", "admin"}
 
 
-def expected(operation: Operation, level: Level, team: str) -> str:
+def expected(operation: Operation, level: RoleLevel, team: str) -> str:
     if operation.needs in ("nothing", "sign-in"):
         return "allowed"
-    levels = list(Level)
-    enough = levels.index(level) >= levels.index(Level(LEAST[operation.needs]))
+    levels = list(RoleLevel)
+    enough = levels.index(level) >= levels.index(RoleLevel(LEAST[operation.needs]))
     if not enough or (team != "all jobs" and operation.needs in OF_ALL_JOBS):
         return "refused"
     creates = str(operation) == "PUT /v1/jobs/{job}"  # its answer doesn't tell whether the job exists
@@ -55,11 +55,11 @@ class Names(dict[str, str]):
 
 
 @pytest.mark.parametrize("team", TEAMS)
-@pytest.mark.parametrize("level", Level)
+@pytest.mark.parametrize("level", RoleLevel)
 async def test_every_operation_is_for_those_who_have_what_it_needs(
-    signed_in: SignedIn, level: Level, team: str, monkeypatch: pytest.MonkeyPatch
+    signed_in: SignedIn, level: RoleLevel, team: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_WAIT", 0)  # there is no leader that does it
+    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_TIMEOUT_SECONDS", 0)  # there is no leader that does it
     assert not [str(each) for each in operations() if not each.needs], "openapi.yaml lacks their x-needs"
     await signed_in.role("some-role", level=level, jobs=TEAMS[team])
     anna = await signed_in.token("anna", "some-role")

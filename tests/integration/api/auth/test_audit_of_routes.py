@@ -8,11 +8,11 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.cluster.gossip.gossip import KeyReport
-from dkronpy.cluster.replication.files import Membership, Seat
+from dkronpy.cluster.replication.data_directory import EtcdMember, Membership
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.storage.catalog.keys import encode
@@ -136,11 +136,11 @@ def test_every_route_that_writes_is_tried() -> None:
 
 
 async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
-    token = Token(Scope.WRITE, "anna", hashlib.sha256(b"write-secret").digest())
+    token = FileToken(TokenScope.WRITE, "anna", hashlib.sha256(b"write-secret").digest())
     async with api_node(tmp_path, tokens=(token,)) as node, TestClient(TestServer(node.app)) as api:
         node.now, node.cluster.keys = NOW, FakeKeyring(KeyReport(1, 1, primary={KEY["key"]: 1}))
         node.cluster.others = [Member("a1", "192.0.2.1", 8946, {"rpc_addr": "192.0.2.1:6868"})]
-        node.cluster.membership = Membership(seats=(Seat(1, "gone", ""),))
+        node.cluster.membership = Membership(seats=(EtcdMember(1, "gone", ""),))
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
         running = Execution("a", NOW, 1, NODE, State.RUNNING, decided=NOW)
         known = {"flying": running.id}
@@ -151,8 +151,8 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
             if operation == "askBackfill":  # the leader knows the job by then
                 await node.state("a", adopted=node.mirror.jobs["a"].value.since)
             if operation == "acknowledge":
-                await node.state("a", outage=Outage(Problem.FAILED, NOW, NOW))
-            before = set(node.mirror.activity)
+                await node.state("a", outage=Outage(OutageKind.FAILED, NOW, NOW))
+            before = set(node.mirror.audit_events)
             headers = {} if operation == "useLink" else {"Authorization": "Bearer write-secret"}
             async with api.request(method, path.format(**known), json=body, headers=headers) as response:
                 answer = None if response.status == 204 else await response.json()
@@ -167,7 +167,7 @@ async def leaves(node: ApiNode, before: set[str], told: tuple[str, ...]) -> None
     """Wait until there is a new act that says this."""
 
     def found() -> bool:
-        acts = [held.value for id, held in node.mirror.activity.items() if id not in before]
+        acts = [held.value for id, held in node.mirror.audit_events.items() if id not in before]
         return told in [(act.by, act.origin, act.action, act.kind, act.name) for act in acts]
 
     await recorded(node, found)

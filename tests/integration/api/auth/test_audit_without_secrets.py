@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.audit import AuditEvent
 from tests.integration.api.conftest import SECOND, job, recorded
 from tests.support.agents.api_node import FakeKeyring, api_node
 from tests.support.agents.signed_in import ADMIN, TOKENS, SignedIn
@@ -47,7 +47,7 @@ REFUSED = [
 
 
 async def test_secrets_are_in_no_act(tmp_path: Path) -> None:
-    archived: list[AuditEntry] = []
+    archived: list[AuditEvent] = []
     async with api_node(tmp_path, tokens=TOKENS, archive=lambda _, act: archived.append(act)) as node:
         node.now, node.cluster.keys = 1_795_000_000_000_000_000, FakeKeyring()
         headers = {"Authorization": f"Bearer {ADMIN}"}
@@ -62,8 +62,8 @@ async def test_secrets_are_in_no_act(tmp_path: Path) -> None:
                     secrets.add(given["path"].rpartition("/")[2])
             signed_in = SignedIn(node, api)
             secrets |= {ADMIN, (await signed_in.token("ci", "viewer")).token}
-            await recorded(node, lambda: len(node.mirror.activity) == len(archived))
-        acts = [held.value for held in node.mirror.activity.values()]
+            await recorded(node, lambda: len(node.mirror.audit_events) == len(archived))
+        acts = [held.value for held in node.mirror.audit_events.values()]
         assert {(act.kind, act.allowed) for act in acts} >= {("channel", True), ("ping", True), ("ping", False)}
     assert len(secrets) == 6
     text = msgspec.json.encode([*acts, *archived]).decode()

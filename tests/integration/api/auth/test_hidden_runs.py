@@ -10,10 +10,10 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
-from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
 from dkronpy.features.dashboard.api import period
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -30,7 +30,7 @@ SECRET = "what b wrote"
 def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     """The servers start at `NOW`, and answers are not kept."""
     monkeypatch.setattr("time.time_ns", lambda: NOW)
-    monkeypatch.setattr(period, "SHARED", -1.0)
+    monkeypatch.setattr(period, "CACHE_SECONDS", -1.0)
 
 
 @pytest.fixture
@@ -62,9 +62,9 @@ async def mine(shared: SignedIn) -> Person:
 def run(job: str, ago: int, state: State = State.SUCCESS, **fields: Any) -> Execution:
     """Return a run that was due this many minutes ago."""
     due = NOW - ago * MINUTE
-    if not state.ran:
+    if not state.may_have_run:
         return Execution(job, due, 0, "", state, Reason.OVERLAP, fire=due, decided=due)
-    ends = {"finished": due + 2 * SECOND, "exit_code": int(state is not State.SUCCESS)} if state.final else {}
+    ends = {"finished": due + 2 * SECOND, "exit_code": int(state is not State.SUCCESS)} if state.is_final else {}
     ends |= (
         {"output_size": 7 + len(job) + len(SECRET), "output_sha256": "5e", "return_data": '{"key":1}'} if ends else {}
     )
@@ -83,7 +83,7 @@ async def fill(node: ApiNode, api: TestClient, jobs: tuple[str, ...]) -> None:
         await node.fly(run(name, 2, State.RUNNING))
     failing = [name for name in jobs if name.endswith(("-1", "-secret"))]
     subjects = [
-        Subject(name, Outage(Problem.FAILED, NOW - MINUTE, NOW, last=NOW - 25 * MINUTE, detail=name))
+        NotificationSubject(name, Outage(OutageKind.FAILED, NOW - MINUTE, NOW, last=NOW - 25 * MINUTE, detail=name))
         for name in failing
     ]
     for name, subject in zip(failing, subjects, strict=True):

@@ -12,14 +12,14 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.api.app import UPKEEP
-from dkronpy.cluster.config import Scope, Token
-from dkronpy.features.standby.copier import Copier
+from dkronpy.api.app import MAINTENANCE_KEY
+from dkronpy.cluster.config import FileToken, TokenScope
+from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.kinds import PAIRING
-from dkronpy.features.standby.model import Inquiry, Pairing, Stance
-from dkronpy.features.standby.store import bulletin, pairing_of
+from dkronpy.features.standby.model import Pairing, PairingStatus, SyncRequest
+from dkronpy.features.standby.store import build_sync_response, pairing_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.auth.test_sign_in import browser, change, sign_in
 from tests.integration.api.conftest import SECOND, problem
@@ -81,8 +81,8 @@ async def store(node: ApiNode, made: dict[str, Any], **fields: Any) -> None:
     await node.write(Put(node.keys.link("a-deploy", made["id"]), encode(replace(record, **fields))))
 
 
-def in_file(name: str, text: str) -> Token:
-    return Token(Scope.WRITE, name, hashlib.sha256(text.encode()).digest())
+def in_file(name: str, text: str) -> FileToken:
+    return FileToken(TokenScope.WRITE, name, hashlib.sha256(text.encode()).digest())
 
 
 def pass_days(node: ApiNode, days: int) -> None:
@@ -170,7 +170,7 @@ async def test_an_administrator_takes_a_link_over(cluster: SignedIn, before: boo
     shown = await listed(cluster, made)
     assert (shown["created_by"], shown["owner"], shown["owner_via"]) == ("ci", "ben", "token")
     assert await fault(cluster, made) is None
-    acts = [act.value for act in cluster.node.mirror.activity.values() if act.value.kind == "link"]
+    acts = [act.value for act in cluster.node.mirror.audit_events.values() if act.value.kind == "link"]
     assert [(act.by, act.action, act.detail) for act in sorted(acts, key=lambda act: act.at)][1:] == [
         ("ben", "changed", Mentions(f"{made['id']} … from ci")),
         (made["id"], "used", Mentions("by ci … by ben: release")),
@@ -199,7 +199,7 @@ async def test_links_of_earlier_releases_belong_to_whoever_had_the_name(cluster:
     for made in (of_ci, of_root, of_old):
         await store(node, made, owner=None, lapse="")
     assert [await fault(cluster, made) for made in (of_ci, of_root, of_old)] == [None, None, "token old was revoked"]
-    await node.app[UPKEEP].settle()
+    await node.app[MAINTENANCE_KEY].update_owners()
     change(node, tokens=(in_file("root", "another"), in_file("old", "new")))
     assert (await cluster.api.post(of_ci["path"])).status == 200
     assert [(await cluster.api.post(made["path"])).status for made in (of_root, of_old)] == [410, 410]
@@ -224,7 +224,7 @@ async def test_a_link_made_without_a_sign_in_has_no_owner(cluster: SignedIn) -> 
     change(cluster.node, tokens=())
     made = await link(cluster.api)
     change(cluster.node, tokens=TOKENS)
-    await cluster.node.app[UPKEEP].settle()
+    await cluster.node.app[MAINTENANCE_KEY].update_owners()
     assert (await fault(cluster, made), (await listed(cluster, made))["owner"]) == (None, None)
 
 
@@ -235,15 +235,15 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
     stays, leaves = await link(await cluster.token("ci", "team")), await link(await cluster.token("ben", "team"))
     await cluster.admin.delete("/v1/tokens/ben")
     async with api_node(tmp_path / "west", tokens=TOKENS) as west, browser(west) as api:
-        await west.pairings.begin(standby=True)
-        whole = bulletin(east.mirror, Pairing("east"), Inquiry(Stance.of(Pairing("west")), 0), 0)
+        await west.pairings.create(standby=True)
+        whole = build_sync_response(east.mirror, Pairing("east"), SyncRequest(PairingStatus.of(Pairing("west")), 0), 0)
         assert pairing_of(west.mirror) is not None
-        copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list))
+        copier = RecordCopier(west.store, west.mirror, west.catalog.now, SecretCipher(list))
         assert await copier.copy(whole, pairing_of(west.mirror)) is not None
         await west.write(Delete(west.keys.of(PAIRING)()))
         promoted = SignedIn(west, api)
         await promoted.token("ci", "viewer")
-        await west.app[UPKEEP].settle()
+        await west.app[MAINTENANCE_KEY].update_owners()
         assert [await fault(promoted, made) for made in (stays, leaves)] == [None, "token ben was revoked"]
         await promoted.admin.put(f"/v1/jobs/a-deploy/links/{leaves['id']}/owner")
         assert await fault(promoted, leaves) is None
@@ -258,7 +258,7 @@ async def test_signing_out_ends_no_link(cluster: SignedIn, provider: IdentityPro
     assert (await cluster.api.post("/v1/sign-out", headers=OWN_PAGE)).status == 200
     await cluster.api.post("/v1/sign-in/ended", data={"logout_token": provider.logout_token(sub="1")})
     for _ in range(2):  # each refresh token works once
-        await cluster.node.app[UPKEEP].ask_provider()
+        await cluster.node.app[MAINTENANCE_KEY].ask_provider()
     assert provider.asked.count("/token") == 3
     assert await fault(cluster, made) is None
     stored = await cluster.node.store.list(cluster.node.keys.root)
@@ -272,7 +272,7 @@ async def test_who_has_gone_at_the_provider_is_out(cluster: SignedIn, provider: 
     await sign_in(cluster.api)
     made = await link(cluster.api)
     provider.refresh_tokens.clear()
-    await cluster.node.app[UPKEEP].ask_provider()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
     assert await fault(cluster, made) == Mentions("identity provider … anna")
     assert not await has_session(cluster.api)
     provider.claims["sub"] = "somebody else of that name"
@@ -290,10 +290,10 @@ async def test_trouble_with_the_provider_ends_nothing(
     await sign_in(cluster.api)
     made = await link(cluster.api)
     vars(provider).update(trouble)
-    await cluster.node.app[UPKEEP].ask_provider()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
     assert await has_session(cluster.api)
     pass_days(cluster.node, 40)
-    await cluster.node.app[UPKEEP].ask_provider()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
     assert await fault(cluster, made) is None
 
 
@@ -301,7 +301,7 @@ async def test_links_follow_the_groups_at_the_provider(cluster: SignedIn, provid
     await sign_in(cluster.api)
     made = await link(cluster.api)
     provider.claims["groups"] = ["alumni"]
-    await cluster.node.app[UPKEEP].ask_provider()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
     assert await fault(cluster, made) == Mentions("roles of anna … running")
 
 
@@ -323,7 +323,7 @@ async def test_without_a_refresh_token_a_sign_in_counts_for_30_days(
         change(node, oidc_issuer=f"{provider.url}/another")
     provider.asked.clear()
     pass_days(node, 29)
-    await node.app[UPKEEP].ask_provider()
+    await node.app[MAINTENANCE_KEY].ask_provider()
     assert (provider.asked, await fault(cluster, made)) == ([], None)
     pass_days(node, 1)
     assert await fault(cluster, made) == Mentions("anna … 30 days")
@@ -333,9 +333,9 @@ async def test_a_refresh_token_outlasts_a_change_of_the_key(cluster: SignedIn, p
     node = cluster.node
     await sign_in(cluster.api)
     node.store_keys = [b"n" * 32, *node.store_keys]
-    await node.catalog.seal_again()
+    await node.catalog.reencrypt()
     del node.store_keys[1:]
-    await node.app[UPKEEP].ask_provider()
+    await node.app[MAINTENANCE_KEY].ask_provider()
     assert provider.asked.count("/token") == 2
 
 
@@ -345,8 +345,8 @@ async def test_people_without_links_and_sessions_are_forgotten(cluster: SignedIn
     provider.claims |= {"sub": "2", "preferred_username": "ben"}
     await sign_in(cluster.api)
     pass_days(cluster.node, 1)
-    await cluster.node.app[UPKEEP].settle()
-    assert [person.value.name for person in cluster.node.mirror.people.values()] == ["anna"]
+    await cluster.node.app[MAINTENANCE_KEY].update_owners()
+    assert [person.value.name for person in cluster.node.mirror.users.values()] == ["anna"]
 
 
 async def test_behind_a_proxy_each_visit_counts(cluster: SignedIn) -> None:
@@ -355,7 +355,7 @@ async def test_behind_a_proxy_each_visit_counts(cluster: SignedIn) -> None:
 
     async def visit(groups: str) -> None:
         await cluster.api.get("/v1/whoami", headers={"Remote-User": "anna", "Remote-Groups": groups})
-        await node.catalog.people.write_visits()
+        await node.catalog.users.flush_visits()
 
     made = await link(cluster.api, {**OWN_PAGE, "Remote-User": "anna", "Remote-Groups": "staff"})
     pass_days(node, 20)
@@ -379,7 +379,7 @@ async def test_one_request_ends_everything_of_a_person(cluster: SignedIn, provid
     assert [each["id"] for each in ended["links"]] == [each["id"] for each in links]
     assert not await has_session(cluster.api)
     assert (await token.get("/v1/whoami")).status == 401
-    assert not cluster.node.mirror.people
+    assert not cluster.node.mirror.users
     await sign_in(cluster.api)
     assert [await fault(cluster, made) for made in (*links, other)] == [
         Mentions("administrator … anna"),

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.config import Scope, Token
-from dkronpy.cluster.leader.maintenance import delete_records
+from dkronpy.cluster.config import FileToken, TokenScope
+from dkronpy.cluster.leader.maintenance import delete_job_records
 from dkronpy.core.model.runs.execution import Trigger
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import ApiNode, api_node
 from tests.support.mentions import Mentions
@@ -32,7 +32,7 @@ async def test_a_link_triggers_its_job_with_its_parameters(node: ApiNode, api: T
     await create(api, schedule="@manually", parameters=[{"name": "V"}])
     await problem(await api.post("/v1/jobs/job1/links"), 400, "parameters.V")
     made = await link(api, parameters={"V": "1.2"}, env={"X": "y"}, type="deploy", description="of 1.2")
-    assert made["expires_at"] == rfc3339(NOW + 7 * 86_400 * SECOND)
+    assert made["expires_at"] == format_rfc3339(NOW + 7 * 86_400 * SECOND)
     async with api.post(made["path"], json={"env": {"X": "z"}}) as response:
         assert response.status == 200
         assert await response.json() == {"job_name": "job1", "run": {"group": NOW, "run_id": str(NOW)}}
@@ -43,7 +43,7 @@ async def test_a_link_triggers_its_job_with_its_parameters(node: ApiNode, api: T
     assert records[0].env == {"V": "1.2", "X": "y"}
     async with api.get("/v1/jobs/job1/links") as response:
         (listed,) = await response.json()
-    assert (listed["uses"], listed["used_at"], listed["fault"]) == (2, rfc3339(NOW), None)
+    assert (listed["uses"], listed["used_at"], listed["fault"]) == (2, format_rfc3339(NOW), None)
     assert "path" not in listed
     async with api.get("/v1/links") as response:
         assert await response.json() == [listed]
@@ -55,7 +55,7 @@ async def test_a_link_triggers_its_job_with_its_parameters(node: ApiNode, api: T
         ({"valid_for": 5}, "valid_for"),
         ({"valid_for": "1ms"}, ""),
         ({"once": "maybe"}, "once"),
-        ({"at": rfc3339(NOW + SECOND)}, ""),
+        ({"at": format_rfc3339(NOW + SECOND)}, ""),
         ({"env": {"A B": "1"}}, "env.A B"),
         ({"parameters": {"N": 1}}, "parameters.N"),
     ],
@@ -115,7 +115,7 @@ async def test_a_link_is_deleted_with_its_job(node: ApiNode, api: TestClient) ->
     await create(api)
     await problem(await api.post(made["path"]), 404)
     new = await link(api)
-    await delete_records(node.store, node.keys, "job1", deleted - 1)
+    await delete_job_records(node.store, node.keys, "job1", deleted - 1)
     (kept,) = node.mirror.links["job1"]
     assert kept == new["id"]
 
@@ -130,7 +130,7 @@ async def test_a_single_use_link_works_once_across_all_servers(tmp_path: Path) -
     ):
         await create(one)
         made = await link(one, once=True)
-        await b.mirror.reached(a.mirror.revision)
+        await b.mirror.wait_for_revision(a.mirror.revision)
         answers = await asyncio.gather(*(client.post(made["path"]) for client in (one, other) * 20))
         assert sorted(response.status for response in answers) == [200] + [410] * 39
         assert len(a.mirror.triggers) == 1
@@ -148,8 +148,8 @@ async def test_limits_the_number_of_links_per_job(api: TestClient) -> None:
 
 async def test_a_link_needs_no_token_but_allows_nothing_else(node: ApiNode) -> None:
     tokens = (
-        Token(Scope.WRITE, "ann", hashlib.sha256(b"w" * 20).digest()),
-        Token(Scope.READ, "bob", hashlib.sha256(b"r" * 20).digest()),
+        FileToken(TokenScope.WRITE, "ann", hashlib.sha256(b"w" * 20).digest()),
+        FileToken(TokenScope.READ, "bob", hashlib.sha256(b"r" * 20).digest()),
     )
     node.settings = node.settings.model_copy(update={"tokens": tokens})
     async with TestClient(TestServer(node.app)) as api:
@@ -195,7 +195,7 @@ async def test_links_are_not_logged(
 
     with caplog.at_level(logging.DEBUG):
         await api.post(made["path"])
-        monkeypatch.setattr("dkronpy.storage.catalog.writers.requests.Links.use", fail)
+        monkeypatch.setattr("dkronpy.storage.catalog.writers.requests.LinkWriter.use", fail)
         await problem(await api.post(made["path"]), 500)
     logged = [f"{record.getMessage()} {vars(record)}" for record in caplog.records if record.name.startswith("dkronpy")]
     assert [line for line in logged if "signed link" in line and made["id"] in line]

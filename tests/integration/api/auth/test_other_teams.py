@@ -12,13 +12,13 @@ from urllib.parse import quote, urlencode
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
-from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
-from dkronpy.features.dashboard.api.events import NAMES
+from dkronpy.features.alerts.model.notification import Alarm, Notification, NotificationSubject
+from dkronpy.features.dashboard.api.events import EVENT_NAMES
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, job
@@ -84,7 +84,7 @@ async def filled(node: ApiNode, signed_in: SignedIn) -> SignedIn:
     await create(api, "a-after-quokka", schedule="", depends_on={"parents": ["b-seen"]})
     request = {"description": "dunnart", "env": {"X": "dunnart"}}
     assert (await api.post("/v1/jobs/a-quokka/links", json=request)).status == 201
-    assert (await api.post("/v1/jobs/a-quokka/run", json={"at": rfc3339(NOW + SECOND), **request})).status == 200
+    assert (await api.post("/v1/jobs/a-quokka/run", json={"at": format_rfc3339(NOW + SECOND), **request})).status == 200
     await change_hidden_things(node)
     for name, output in (("a-quokka", b"wombat\n"), ("b-seen", b"seen\n")):
         run = Execution(name, FAILED_RUN, 1, NODE, State.FAILED, exit_code=1, fire=FAILED_RUN, decided=FAILED_RUN)
@@ -108,12 +108,15 @@ async def change_hidden_things(node: ApiNode) -> None:
     running = Execution("a-quokka", NOW, 1, NODE, State.RUNNING, decided=NOW, started=NOW, concurrency_group="shared")
     await node.fly(replace(running, env={"X": "dunnart"}))
     await node.fly(Execution("a-quokka", NOW + 1, state=State.QUEUED, reason=Reason.GROUP_FULL, decided=NOW + 1))
-    outage = Outage(Problem.FAILED, since=NOW, due=NOW, detail="potoroo")
+    outage = Outage(OutageKind.FAILED, since=NOW, due=NOW, detail="potoroo")
     await node.state("a-quokka", outage=outage)
     fires = (NOW - 3600 * SECOND,)
     await node.write(
         Put(node.keys.backfill("a-quokka"), encode(Backfill(NOW, "bilby", 1, NOW, BackfillPolicy.ALL, 1, fires))),
-        Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, (Subject("a-quokka", outage),)))),
+        Put(
+            node.keys.of(NOTIFICATIONS)("7"),
+            encode(Notification("ops", NOW, (NotificationSubject("a-quokka", outage),))),
+        ),
         Put(node.keys.of(ALARMS)("late"), encode(Alarm("Jobs are late. One of them is a-quokka.", NOW, NODE))),
     )
 
@@ -134,7 +137,7 @@ def values(schema: dict[str, Any]) -> tuple[object, ...]:
     if "enum" in schema:
         return tuple(schema["enum"])
     if schema.get("format") == "date-time":
-        return rfc3339(FAILED_RUN), rfc3339(NOW)
+        return format_rfc3339(FAILED_RUN), format_rfc3339(NOW)
     texts = ("a-quokka", "yes", *SECRETS)
     return {"boolean": ("true",), "integer": (1, FAILED_RUN)}.get(schema.get("type", ""), texts)
 
@@ -176,7 +179,7 @@ async def check(person: Person, operation: Operation, secrets: Sequence[str]) ->
 
 
 async def test_events_tell_nothing_either(node: ApiNode, signed_in: SignedIn, viewer: Person) -> None:
-    names = ",".join(name for name in NAMES if name != "overview")
+    names = ",".join(name for name in EVENT_NAMES if name != "overview")
     async with viewer.get(f"/v1/events?only={names}") as response:
         stream = events(response)
         assert (await anext(stream))[0] == "ready"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.auth.roles import Permission
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import SignedIn
@@ -86,10 +86,12 @@ async def test_whoami_tells_what_one_may_do_with_a_job(signed_in: SignedIn) -> N
     await signed_in.role("owners", level="editor", owners=["Anna"])
     await signed_in.job("theirs")
     anna = await signed_in.token("anna", "ops", "owners")
-    for job, allowed in (("team-a-1", [Need.VIEW, Need.RUN]), ("theirs", []), ("absent", [])):
+    for job, allowed in (("team-a-1", [Permission.VIEW, Permission.RUN]), ("theirs", []), ("absent", [])):
         async with anna.get("/v1/whoami", params={"job": job}) as response:
             assert (await response.json())["allows"] == allowed
     async with anna.get("/v1/whoami") as response:
         body = await response.json()
-    assert body["allows"] == [Need.VIEW, Need.OUTPUT, Need.RUN, Need.EDIT], "with at least one job"
+    assert body["allows"] == [Permission.VIEW, Permission.OUTPUT, Permission.RUN, Permission.EDIT], (
+        "with at least one job"
+    )
     assert [role["name"] for role in body["roles"]] == ["ops", "owners"]

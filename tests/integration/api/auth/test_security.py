@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode, api_node
 
 Open = Callable[..., AbstractAsyncContextManager[tuple[ApiNode, TestClient]]]
 TOKENS = (
-    Token(Scope.READ, "dashboard", hashlib.sha256(b"read-secret").digest()),
-    Token(Scope.WRITE, "deploy", hashlib.sha256(b"write-secret").digest()),
+    FileToken(TokenScope.READ, "dashboard", hashlib.sha256(b"read-secret").digest()),
+    FileToken(TokenScope.WRITE, "deploy", hashlib.sha256(b"write-secret").digest()),
 )
 
 
@@ -167,7 +167,7 @@ async def test_tokens(opened: Open) -> None:
         assert not node.cluster.left
         async with api.post("/v1/jobs", json=job(), headers={**write, "Host": "any.example"}) as response:
             assert response.status == 201
-        (edit,) = await node.catalog.jobs.edits("job1")
+        (edit,) = await node.catalog.jobs.list_edits("job1")
         assert edit.by == "deploy"
 
 

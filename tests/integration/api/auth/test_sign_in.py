@@ -13,7 +13,7 @@ from aiohttp.test_utils import TestClient, TestServer
 from joserfc.jwk import RSAKey
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.auth.roles import Role, RoleLevel
 from tests.integration.api.conftest import SECOND, job, problem
 from tests.support.agents.api_node import ApiNode, api_node
 from tests.support.mentions import Mentions
@@ -87,7 +87,7 @@ async def test_somebody_signs_in_acts_and_signs_out(node: ApiNode, api: TestClie
     assert [role["name"] for role in me["roles"]] == ["admin"]
     created = await api.post("/v1/jobs", json=job(), headers={"Origin": f"http://127.0.0.1:{api.port}"})
     assert created.status == 201
-    acts = [(act.by, act.action, act.kind) for act in (held.value for held in node.mirror.activity.values())]
+    acts = [(act.by, act.action, act.kind) for act in (held.value for held in node.mirror.audit_events.values())]
     assert sorted(acts) == [("anna", "created", "job"), ("anna", "signed-in", "session")]
     (id, held), *_ = node.mirror.sessions.items()
     secret = cookie.partition("=")[2].partition(";")[0]
@@ -103,7 +103,7 @@ async def test_somebody_signs_in_acts_and_signs_out(node: ApiNode, api: TestClie
 
 
 def newest_act(node: ApiNode) -> tuple[str, str, str]:
-    act = node.mirror.activity[max(node.mirror.activity)].value
+    act = node.mirror.audit_events[max(node.mirror.audit_events)].value
     return act.by, act.action, act.kind
 
 
@@ -190,10 +190,10 @@ async def test_every_server_knows_a_session(tmp_path: Path, provider: IdentityPr
     ):
         begun = await sign_in(client)
         cookie = {"Cookie": begun.headers.getall("Set-Cookie")[-1].partition(";")[0]}
-        await second.mirror.reached(first.mirror.revision)
+        await second.mirror.wait_for_revision(first.mirror.revision)
         assert (await other.get("/v1/jobs", headers=cookie)).status == 200
         assert (await other.post("/v1/sign-out", headers={**cookie, "Sec-Fetch-Site": "same-origin"})).status == 200
-        await first.mirror.reached(second.mirror.revision)
+        await first.mirror.wait_for_revision(second.mirror.revision)
         assert (await client.get("/v1/jobs")).status == 401
 
 
@@ -205,7 +205,7 @@ async def test_a_proxy_signs_people_in(tmp_path: Path) -> None:
         assert (await api.get("/v1/jobs", headers=bert)).status == 403
         own = {"Sec-Fetch-Site": "same-origin"}
         assert (await api.post("/v1/jobs", json=job(), headers={**anna, **own})).status == 201
-        acts = [(held.value.by, held.value.action) for _, held in sorted(node.mirror.activity.items())]
+        acts = [(held.value.by, held.value.action) for _, held in sorted(node.mirror.audit_events.items())]
         assert acts == [("bert", "refused"), ("anna", "created")]
         assert "no session to end" in await problem(await api.post("/v1/sign-out", headers={**anna, **own}), 409)
         # The proxy adds the header to the requests of any page.
@@ -224,7 +224,7 @@ async def test_acts_and_pings_behind_a_proxy_have_the_senders_address(tmp_path: 
         change(node, trusted_proxies=("127.0.0.1",))
         elsewhere = {"name": "after", "executor": "external"}
         assert (await api.post("/v1/jobs", json=elsewhere, headers=forwarded)).status == 201
-        origins = {act.value.name: act.value.origin for act in node.mirror.activity.values()}
+        origins = {act.value.name: act.value.origin for act in node.mirror.audit_events.values()}
         assert origins == {"before": "127.0.0.1", "after": "192.0.2.7"}
         url = await (await api.get("/v1/jobs/after/ping")).json()
         assert (await api.post(url["path"], headers=forwarded)).status == 200
@@ -294,7 +294,7 @@ async def test_the_clock_of_the_provider_may_differ(api: TestClient, provider: I
 async def test_new_keys_of_the_provider_are_found(
     api: TestClient, provider: IdentityProvider, monkeypatch: Any
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.auth.oidc.provider.KEYS_APART", 0.0)
+    monkeypatch.setattr("dkronpy.api.auth.oidc.provider.MIN_KEY_FETCH_INTERVAL_SECONDS", 0.0)
     assert (await sign_in(api)).status == 302
     assert (await sign_in(api)).status == 302
     assert provider.asked.count("/keys") == 1
@@ -337,7 +337,7 @@ async def test_groups_and_names_become_roles(node: ApiNode, api: TestClient, pro
     provider.claims["groups"] = ["guests"]
     await sign_in(api)
     for role, groups in (("guest", ["gue*"]), ("annas", ["user:anna"]), ("others", ["user:bert", "staff"])):
-        await node.catalog.roles.put(Role(role, Level.VIEWER, groups=tuple(groups)), by="test")
+        await node.catalog.roles.put(Role(role, RoleLevel.VIEWER, groups=tuple(groups)), by="test")
     assert [role["name"] for role in (await (await api.get("/v1/whoami")).json())["roles"]] == ["annas", "guest"]
     assert (await api.get("/v1/jobs")).status == 200
 
@@ -346,7 +346,7 @@ async def test_nobody_gets_a_role_by_a_name_like_a_group(
     node: ApiNode, api: TestClient, provider: IdentityProvider
 ) -> None:
     change(node, sign_in_admins=("*-admins", "us*-admins"))
-    await node.catalog.roles.put(Role("all-teams", Level.EDITOR, groups=("*team*",)), by="test")
+    await node.catalog.roles.put(Role("all-teams", RoleLevel.EDITOR, groups=("*team*",)), by="test")
     provider.claims = {"preferred_username": "my-team-admins", "groups": ["user:bert"]}
     await sign_in(api)
     assert (await (await api.get("/v1/whoami")).json())["roles"] == []
@@ -372,8 +372,8 @@ async def test_a_cookie_does_not_count_for_pages_of_other_sites(
 
 
 async def test_a_sign_in_records_groups_and_roles(node: ApiNode, api: TestClient) -> None:
-    await node.catalog.roles.put(Role("shop", Level.EDITOR, groups=("user:*",)), by="root")
-    await node.catalog.roles.put(Role("other", Level.EDITOR, groups=("other",)), by="root")
+    await node.catalog.roles.put(Role("shop", RoleLevel.EDITOR, groups=("user:*",)), by="root")
+    await node.catalog.roles.put(Role("other", RoleLevel.EDITOR, groups=("other",)), by="root")
     await sign_in(api)
     (act,) = await (await api.get("/v1/activity", params={"action": "signed-in"})).json()
     (session,) = await (await api.get("/v1/sessions")).json()

@@ -130,7 +130,7 @@ async def test_a_job_keeps_what_it_has(signed_in: SignedIn, ann: Person, fields:
 async def test_each_team_has_its_own_number_of_silences(
     signed_in: SignedIn, ann: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(silences, "MAX_SILENCES", 1)
+    monkeypatch.setattr(silences, "MAX_TEAM_SILENCES", 1)
     ben = await signed_in.token("ben", "team-b")
     statuses = [
         (await person.post("/v1/silences", json={"jobs": [pattern], "for": "1h"})).status

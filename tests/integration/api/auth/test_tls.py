@@ -17,9 +17,9 @@ from aiohttp.test_utils import make_mocked_request
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from dkronpy.agent.listening import listen
-from dkronpy.api.auth.origin import HttpsFiles, Tls
+from dkronpy.api.auth.origin import ApiTls, HttpsFiles
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
-from dkronpy.util.tls.pem import BadCertificate
+from dkronpy.util.tls.pem import BadCertificateError
 from tests.support.agents.api_node import api_node
 from tests.support.certificates import HOUR, Authority
 from tests.support.processes import HOST, free_port
@@ -40,12 +40,12 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def tls_of(folder: Path, *, clients: bool = False) -> Tls:
-    return Tls(HttpsFiles(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None))
+def tls_of(folder: Path, *, clients: bool = False) -> ApiTls:
+    return ApiTls(HttpsFiles(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None))
 
 
 @asynccontextmanager
-async def served(folder: Path, tls: Tls | None) -> AsyncGenerator[int]:
+async def served(folder: Path, tls: ApiTls | None) -> AsyncGenerator[int]:
     """Serve the API, and yield its port."""
     async with AsyncExitStack() as stack:
         node = await stack.enter_async_context(api_node(folder))
@@ -137,7 +137,7 @@ def test_only_this_machine_may_use_plain_http(folder: Path, caller: str, admitte
 
 async def test_no_request_fails_while_certificates_are_renewed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request has its own connection. Now and then, the files don't match for a moment, or are broken."""
-    monkeypatch.setattr("dkronpy.util.tls.port.INTERVAL", 0.01)
+    monkeypatch.setattr("dkronpy.util.tls.port.RELOAD_INTERVAL_SECONDS", 0.01)
     authority = Authority()
     authority.write(folder)
     authority.issue(folder, "server", ends=timedelta(days=30))
@@ -192,5 +192,5 @@ def test_says_which_file_the_server_cannot_use(folder: Path) -> None:
         ("server", "server.key", "http-client-ca-file .*/server.key .* PEM"),
     ):
         files = HttpsFiles(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
-        with pytest.raises(BadCertificate, match=message):
-            Tls(files)
+        with pytest.raises(BadCertificateError, match=message):
+            ApiTls(files)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.storage.catalog.writers.accounts import APART, REMEMBERED
+from dkronpy.storage.catalog.writers.accounts import MIN_USE_INTERVAL_NS, REVOKED_TOKEN_RETENTION_NS
 from tests.integration.api.conftest import NOW, SECOND, problem
 from tests.support.agents.api_node import api_node
 from tests.support.agents.signed_in import ADMIN, TOKENS, Person, SignedIn
@@ -109,18 +109,18 @@ async def test_the_last_use_is_written_every_few_minutes(signed_in: SignedIn) ->
         """Use the token at this time, and return its last use as it is stored then."""
         node.now = NOW + after
         await ci.get("/v1/jobs")
-        await node.catalog.tokens.uses.write()
+        await node.catalog.tokens.uses.flush()
         async with signed_in.admin.get("/v1/tokens") as response:
             (token,) = await response.json()
         return token["used_at"], token["used_from"]
 
     assert await use(SECOND) == ("2026-11-18T11:06:41Z", "127.0.0.1")
     assert await use(2 * SECOND) == ("2026-11-18T11:06:41Z", "127.0.0.1")
-    node.now = NOW + APART + SECOND
-    await node.catalog.tokens.uses.write()
+    node.now = NOW + MIN_USE_INTERVAL_NS + SECOND
+    await node.catalog.tokens.uses.flush()
     assert node.mirror.tokens["ci"].value.used == NOW + 2 * SECOND
     revision = node.mirror.revision
-    await node.catalog.tokens.uses.write()
+    await node.catalog.tokens.uses.flush()
     assert node.mirror.revision == revision
 
 
@@ -128,7 +128,7 @@ async def test_revoked_tokens_are_forgotten_in_the_end(signed_in: SignedIn) -> N
     for number in range(3):
         await signed_in.token(f"ci{number}", "viewer")
         await signed_in.admin.delete(f"/v1/tokens/ci{number}")
-    signed_in.node.now = NOW + REMEMBERED + 1
+    signed_in.node.now = NOW + REVOKED_TOKEN_RETENTION_NS + 1
     await signed_in.token("new", "viewer")
     assert [*signed_in.node.mirror.tokens] == ["new"]
 
@@ -148,8 +148,8 @@ async def test_all_servers_know_a_token(tmp_path: Path) -> None:
         TestClient(TestServer(second.app)) as there,
     ):
         ci = await SignedIn(first, here).token("ci", "viewer")
-        await second.mirror.reached(first.mirror.revision)
+        await second.mirror.wait_for_revision(first.mirror.revision)
         assert (await Person(there, ci.token).get("/v1/jobs")).status == 200
         await SignedIn(second, there).admin.delete("/v1/tokens/ci")
-        await first.mirror.reached(second.mirror.revision)
+        await first.mirror.wait_for_revision(second.mirror.revision)
         assert "revoked" in await problem(await ci.get("/v1/jobs"), 401)

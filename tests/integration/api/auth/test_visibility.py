@@ -9,8 +9,8 @@ from weakref import ref
 
 import pytest
 
-from dkronpy.api.base.access import CALLER, Caller, Visibilities
-from dkronpy.core.model.auth.roles import Access, Level, Role
+from dkronpy.api.base.access import CALLER, ApiCaller, VisibilityCache
+from dkronpy.core.model.auth.roles import Access, Role, RoleLevel
 from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.agents.api_node import NODE, ApiNode
@@ -177,7 +177,7 @@ async def test_events_about_runs(node: ApiNode, ben: Person, signed_in: SignedIn
 async def test_streams_end_when_the_roles_change(
     admin: Person, ben: Person, monkeypatch: pytest.MonkeyPatch, change: tuple[str, str, Any]
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE", 0.01)
+    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE_SECONDS", 0.01)
     async with ben.get("/v1/events") as response, asyncio.timeout(60):
         for _ in range(3):
             while (await response.content.readline()) != b": keep-alive\n":
@@ -196,9 +196,9 @@ async def test_hidden_jobs_are_not_found_by_their_old_names(admin: Person, ben: 
 
 
 async def test_what_a_caller_saw_is_forgotten_with_its_roles(node: ApiNode) -> None:
-    visibilities = Visibilities(node.mirror)
-    request: Any = {CALLER: Caller("ben", Access((Role("b", Level.VIEWER),)))}
-    assert visibilities.of(request) is visibilities.of(request)
+    visibilities = VisibilityCache(node.mirror)
+    request: Any = {CALLER: ApiCaller("ben", Access((Role("b", RoleLevel.VIEWER),)))}
+    assert visibilities.get(request) is visibilities.get(request)
     access = ref(request.pop(CALLER).access)
     gc.collect()
     assert access() is None

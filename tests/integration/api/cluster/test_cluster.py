@@ -240,7 +240,7 @@ async def test_events(node: ApiNode, api: TestClient) -> None:
 async def test_streams_keep_alive_and_end_with_the_node(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE", 0.01)
+    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE_SECONDS", 0.01)
     async with api.get("/v1/events") as response:
         while (await response.content.readline()) != b": keep-alive\n":
             pass
@@ -253,7 +253,7 @@ async def test_streams_keep_alive_and_end_with_the_node(
 async def test_disconnects_a_reader_that_does_not_read(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.base.streams.MAX_WAITING", 200_000)
+    monkeypatch.setattr("dkronpy.api.base.streams.MAX_QUEUED_BYTES", 200_000)
     assert api.server.port is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", api.server.port, limit=1000)
     writer.write(b"GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n")

@@ -7,29 +7,32 @@ import yaml
 from aiohttp.test_utils import TestClient
 from openapi_spec_validator import validate
 
-from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member, MemberStatus
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.mentions import Mentions
 
-PING = Description(
+PING = PluginDescription(
     "ping-host",
     "Asks a host: “there?”\n\nIt needs no rights.",
-    (Option("host", description="Whom to ask.", required=True), Option("wait", OptionType.DURATION, default="10s")),
+    (
+        PluginOption("host", description="Whom to ask.", required=True),
+        PluginOption("wait", OptionType.DURATION, default="10s"),
+    ),
     "dkronpy-ping 1.0",
 )
 
 
 @pytest.fixture(autouse=True)
 def ping() -> None:
-    executors.learn(PING)
+    executors.register_installed(PING)
 
 
 async def test_executors_with_their_options_and_nodes(node: ApiNode, api: TestClient) -> None:
     for name, status in (("b", MemberStatus.ALIVE), ("a", MemberStatus.ALIVE), ("c", MemberStatus.FAILED)):
-        node.cluster.others.append(Member(name, "10.0.0.2", 8946, {EXECUTORS: "ping-host,sql"}, status))
+        node.cluster.others.append(Member(name, "10.0.0.2", 8946, {EXECUTORS_TAG: "ping-host,sql"}, status))
     async with api.get("/v1/executors") as response:
         found = {each["name"]: each for each in await response.json()}
     assert [*found] == sorted(found)

@@ -9,16 +9,16 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import EXECUTORS, Member
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.features.alerts.model.notification import Alarm
-from dkronpy.features.alerts.model.untagged import ANY_SERVER
+from dkronpy.features.alerts.model.untagged import ANY_SERVER_TAGS
 from dkronpy.features.alerts.store.alarms import open_alarms
 from tests.integration.api.cluster.test_keyring import KEY, TOKENS
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.agents.api_node import NODE, ApiNode, FakeKeyring
 from tests.support.mentions import Mentions
 
-AGENT = Member("a1", "127.0.0.1", 8947, {"dkron_server": "false", EXECUTORS: "docker"})
+AGENT = Member("a1", "127.0.0.1", 8947, {"dkron_server": "false", EXECUTORS_TAG: "docker"})
 
 
 async def test_the_command_has_the_key_in_use(node: ApiNode, api: TestClient) -> None:
@@ -51,8 +51,8 @@ async def listed(api: TestClient) -> list[str]:
 
 async def grow(node: ApiNode) -> None:
     """Add a node, and do what the watchdog then does."""
-    await node.alarms.note_alone(NOW)
-    await node.alarms.begin("untagged", Alarm("They run more than once.", NOW, NODE))
+    await node.alarms.record_single_node_jobs(NOW)
+    await node.alarms.raise_alarm("untagged", Alarm("They run more than once.", NOW, NODE))
     node.cluster.others = [AGENT]
     node.now = NOW + 1
 
@@ -71,7 +71,7 @@ async def test_one_changes_only_jobs_from_the_time_alone(node: ApiNode, api: Tes
     assert await choose(api, "one") == {"jobs": ["b", "c"], "unchanged": [], "more": False}
     assert not open_alarms(node.mirror)
     tags = {name: job.value.tags for name, job in node.mirror.jobs.items()}
-    assert tags == {**dict.fromkeys("abc", ANY_SERVER), "web": {"role": "web"}, "far": {}, "later": {}}
+    assert tags == {**dict.fromkeys("abc", ANY_SERVER_TAGS), "web": {"role": "web"}, "far": {}, "later": {}}
 
 
 async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNode, api: TestClient) -> None:
@@ -88,7 +88,7 @@ async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNod
 
 
 async def test_many_jobs_take_several_requests(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.features.alerts.api.untagged.MOST_CHANGED", 25)
+    monkeypatch.setattr("dkronpy.features.alerts.api.untagged.MAX_CHANGED_JOBS", 25)
     for number in range(26):
         await create(api, f"job{number}")
     answers = [await choose(api, "one"), await choose(api, "one")]

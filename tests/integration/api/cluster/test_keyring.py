@@ -8,16 +8,16 @@ import hashlib
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.cluster.gossip.gossip import KeyReport
-from dkronpy.cluster.replication.files import Membership, Seat, Stage
+from dkronpy.cluster.replication.data_directory import EtcdMember, Membership, StoreStage
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode, FakeKeyring
 
 KEY = base64.b64encode(bytes(range(16))).decode()
 TOKENS = (
-    Token(Scope.READ, "dashboard", hashlib.sha256(b"read-secret").digest()),
-    Token(Scope.WRITE, "deploy", hashlib.sha256(b"write-secret").digest()),
+    FileToken(TokenScope.READ, "dashboard", hashlib.sha256(b"read-secret").digest()),
+    FileToken(TokenScope.WRITE, "deploy", hashlib.sha256(b"write-secret").digest()),
 )
 
 
@@ -38,8 +38,8 @@ async def test_list_keys(node: ApiNode, api: TestClient) -> None:
 
 async def test_a_server_that_only_the_store_remembers_is_unreached(node: ApiNode, api: TestClient) -> None:
     node.cluster.keys = FakeKeyring(KeyReport(1, 1, unreached=["failed"]))
-    seats = (Seat(1, node.cluster.name, "https://a:7868"), Seat(2, "down", "https://b:7868"))
-    node.cluster.membership = Membership(Stage.MEMBER, seats=seats)
+    seats = (EtcdMember(1, node.cluster.name, "https://a:7868"), EtcdMember(2, "down", "https://b:7868"))
+    node.cluster.membership = Membership(StoreStage.MEMBER, seats=seats)
     async with api.post("/v1/keyring/remove", json={"key": KEY}) as response:
         report = await response.json()
     assert (report["complete"], report["unreached"]) == (True, ["down", "failed"])

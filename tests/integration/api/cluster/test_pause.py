@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.cluster import pause
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.storage.history.contract import HistoryError
 from tests.integration.api.conftest import NOW, create
@@ -28,8 +28,8 @@ async def unpaused(node: ApiNode, api: TestClient) -> Any:
 
 async def test_the_worst_losses_come_first(node: ApiNode, api: TestClient) -> None:
     await create(api, "often")
-    await create(api, "once", schedule=f"@at {rfc3339(SOON)}")
-    await create(api, "payout", schedule=f"@at {rfc3339(SOON)}", notify=URGENT)
+    await create(api, "once", schedule=f"@at {format_rfc3339(SOON)}")
+    await create(api, "payout", schedule=f"@at {format_rfc3339(SOON)}", notify=URGENT)
     await create(api, "parent")
     await create(api, "child", parent_job="parent", notify=URGENT)
     await create(api, "not-due", schedule="@yearly")
@@ -38,7 +38,7 @@ async def test_the_worst_losses_come_first(node: ApiNode, api: TestClient) -> No
     await create(api, "excluded", blackouts=[{"schedule": "@daily", "duration": "23h"}], timezone="UTC")
     assert (await (await api.post("/v1/pause")).json())["urgent_jobs"] == 2
     skipped = (await unpaused(node, api))["skipped"]
-    assert skipped[0]["due"] == rfc3339(SOON)
+    assert skipped[0]["due"] == format_rfc3339(SOON)
     assert [(one["job"], one["urgent"], one["last"]) for one in skipped] == [
         ("payout", True, True),
         ("parent", True, False),
@@ -64,6 +64,6 @@ async def test_many_jobs_and_no_history(node: ApiNode, api: TestClient, monkeypa
         await create(api, name)
     await api.post("/v1/pause")
     monkeypatch.setattr(node.history, "query", fail)
-    monkeypatch.setattr(pause, "MAX_NAMED", 2)
+    monkeypatch.setattr(pause, "MAX_LISTED_JOBS", 2)
     ended = await unpaused(node, api)
     assert (ended["skipped_jobs"], [one["job"] for one in ended["skipped"]]) == (3, ["a", "b"])

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -17,8 +17,8 @@ from tests.support.agents.signed_in import SignedIn
 from tests.support.mentions import Mentions
 
 LIMITS = {
-    "wa": Limits(users=("a",), agent_user="root"),
-    "wb": Limits(users=("b",), executors=("shell",), commands=("date", "login --password=x"), agent_user="root"),
+    "wa": NodeLimits(users=("a",), agent_user="root"),
+    "wb": NodeLimits(users=("b",), executors=("shell",), commands=("date", "login --password=x"), agent_user="root"),
 }
 WORKERS = {"role": "worker"}
 NOWHERE = Mentions("wa and wb … allow-su … as c")

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Membership, Seat, Stage
-from dkronpy.cluster.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication.data_directory import EtcdMember, Membership, StoreStage
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.cluster.replication.rules import EtcdState, PeerStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
 
-SEATS = (Seat(1, "s1", "https://a"), Seat(2, "s2", "https://b"), Seat(3, "s3", "https://c", voter=False))
+SEATS = (
+    EtcdMember(1, "s1", "https://a"),
+    EtcdMember(2, "s2", "https://b"),
+    EtcdMember(3, "s3", "https://c", voter=False),
+)
 
 
 async def test_a_single_server_has_no_members(api: TestClient) -> None:
@@ -20,9 +24,9 @@ async def test_a_single_server_has_no_members(api: TestClient) -> None:
 
 
 async def test_members_that_do_not_answer_are_listed(node: ApiNode, api: TestClient) -> None:
-    node.cluster.membership = Membership(Stage.MEMBER, "c", 2, "e", seats=SEATS)
+    node.cluster.membership = Membership(StoreStage.MEMBER, "c", 2, "e", seats=SEATS)
     etcd = EtcdState("3.5.1", size=9, quorum=True, leads=True)
-    node.cluster.view = ClusterView(Standing("s1", Stage.MEMBER, etcd=etcd, voters=("s1", "s2")))
+    node.cluster.view = ClusterView(PeerStatus("s1", StoreStage.MEMBER, etcd=etcd, voters=("s1", "s2")))
     async with api.get("/v1/store") as response:
         store = await response.json()
     assert (store["tolerates"], store["recoveries"]) == (-1, 2)
@@ -34,7 +38,7 @@ async def test_members_that_do_not_answer_are_listed(node: ApiNode, api: TestCli
 
 
 async def test_only_nodes_that_are_gone_are_removed(node: ApiNode, api: TestClient) -> None:
-    node.cluster.membership = Membership(Stage.MEMBER, seats=SEATS)
+    node.cluster.membership = Membership(StoreStage.MEMBER, seats=SEATS)
     node.cluster.others = [Member("up", "h", 1, {}), Member("down", "h", 2, {}, MemberStatus.FAILED)]
     assert "stop it first" in await problem(await api.delete("/v1/nodes/up"), 409)
     assert "no node 'other'" in await problem(await api.delete("/v1/nodes/other"), 404)

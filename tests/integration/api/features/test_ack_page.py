@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from dkronpy.features.alerts.kinds import SILENCES
 from tests.integration.api.conftest import NOW, recorded
@@ -20,8 +20,8 @@ JOB = "prüfung"
 async def path(node: ApiNode, signed_in: SignedIn) -> str:
     """The link for a broken job, on a server that demands a sign-in."""
     await signed_in.job(JOB)
-    await node.state(JOB, outage=Outage(Problem.FAILED, SINCE, NOW, detail="swordfish"))
-    return await node.silences.take_path(JOB, SINCE, "ops")
+    await node.state(JOB, outage=Outage(OutageKind.FAILED, SINCE, NOW, detail="swordfish"))
+    return await node.silences.acknowledge_path(JOB, SINCE, "ops")
 
 
 async def page(api: TestClient, path: str, status: int = 200, form: dict[str, str] | bytes | None = None) -> str:
@@ -43,7 +43,7 @@ async def test_only_the_button_takes_the_failure(node: ApiNode, api: TestClient,
     assert takers(node) == []
     assert f"You have taken {JOB}" in await page(api, path, form={"name": " Zoë \n<b>\0"})
     assert takers(node) == ["Zoë <b> (via ops)"]
-    (act,) = (stored.value for stored in node.mirror.activity.values() if stored.value.kind == "silence")
+    (act,) = (stored.value for stored in node.mirror.audit_events.values() if stored.value.kind == "silence")
     assert (act.by, act.action, act.name, act.origin) == ("Zoë <b> (via ops)", "acknowledged", JOB, "127.0.0.1")
     node.now = NOW + HOUR
     assert "Zoë &lt;b&gt; (via ops) took it 1h ago" in await page(api, path)
@@ -59,7 +59,7 @@ async def test_it_opens_from_a_web_mailer_but_other_sites_cannot_press_the_butto
 
 async def test_a_changed_link_does_not_work(node: ApiNode, signed_in: SignedIn, path: str) -> None:
     await signed_in.job("other")
-    await node.state("other", outage=Outage(Problem.FAILED, SINCE, NOW))
+    await node.state("other", outage=Outage(OutageKind.FAILED, SINCE, NOW))
     start, _, token = path.rpartition("/")
     since, day, channel, signed = token.split(".")
     for wrong in (
@@ -72,16 +72,16 @@ async def test_a_changed_link_does_not_work(node: ApiNode, signed_in: SignedIn, 
     ):
         assert "does not work" in await page(signed_in.api, wrong, 404, {"name": "x"})
     assert takers(node) == []
-    await recorded(node, lambda: any(not act.value.allowed for act in node.mirror.activity.values()))
-    assert signed[:-1] not in repr(node.mirror.activity)
+    await recorded(node, lambda: any(not act.value.allowed for act in node.mirror.audit_events.values()))
+    assert signed[:-1] not in repr(node.mirror.audit_events)
 
 
 async def test_it_ends_with_its_failure(node: ApiNode, api: TestClient, path: str) -> None:
-    await node.state(JOB, outage=Outage(Problem.FAILED, SINCE, NOW, ended=NOW))
+    await node.state(JOB, outage=Outage(OutageKind.FAILED, SINCE, NOW, ended=NOW))
     assert "is over" in await page(api, path, 410)
-    await node.state(JOB, outage=Outage(Problem.FAILED, NOW, NOW), flapping=Flapping(SINCE, 2))
+    await node.state(JOB, outage=Outage(OutageKind.FAILED, NOW, NOW), flapping=Flapping(SINCE, 2))
     assert "an earlier failure" in await page(api, path, 410, {})
-    await node.state(JOB, outage=Outage(Problem.FAILED, NOW, NOW, ended=NOW), flapping=Flapping(SINCE, 3))
+    await node.state(JOB, outage=Outage(OutageKind.FAILED, NOW, NOW, ended=NOW), flapping=Flapping(SINCE, 3))
     assert "keeps failing" in await page(api, path)
 
 
@@ -92,9 +92,9 @@ async def test_it_ends_with_its_job(signed_in: SignedIn, path: str) -> None:
 
 async def test_it_expires_but_a_later_message_has_a_new_one(node: ApiNode, api: TestClient, path: str) -> None:
     node.now = NOW + HOUR
-    assert await node.silences.take_path(JOB, SINCE, "ops") == path
+    assert await node.silences.acknowledge_path(JOB, SINCE, "ops") == path
     node.now = NOW + 7 * DAY
     await page(api, path)
     node.now = NOW + 8 * DAY
     assert "has expired" in await page(api, path, 410, {})
-    await page(api, await node.silences.take_path(JOB, SINCE, "ops"))
+    await page(api, await node.silences.acknowledge_path(JOB, SINCE, "ops"))

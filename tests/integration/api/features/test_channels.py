@@ -9,11 +9,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.options.processors import NOTIFIERS
 from dkronpy.features.alerts.api.channels import channel_faults
 from dkronpy.features.alerts.kinds import CHANNELS
-from dkronpy.storage.catalog.writers.secrets import Unusable
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode, FakeKeyring
 from tests.support.mentions import Mentions
@@ -29,7 +29,7 @@ async def put(api: TestClient, name: str, status: int = 200, query: str = "", /,
 
 
 def opened(node: ApiNode, name: str) -> Any:
-    return node.channels.opened(name).document()
+    return node.channels.decrypt_channel(name).document()
 
 
 async def test_create_change_and_delete_a_channel(node: ApiNode, api: TestClient) -> None:
@@ -118,14 +118,16 @@ async def test_the_key_of_a_paging_service_stays_with_its_server(node: ApiNode, 
     assert opened(node, "ops")["opsgenie"]["key"] == "T0KEN"
 
 
-ROOM = Description("room", "A room.", (Option("room", required=True), Option("token", OptionType.SECRET)), "rooms 1.0")
+ROOM = PluginDescription(
+    "room", "A room.", (PluginOption("room", required=True), PluginOption("token", OptionType.SECRET)), "rooms 1.0"
+)
 
 
 @pytest.fixture
 def room(monkeypatch: pytest.MonkeyPatch) -> None:
     """The notifier of a package."""
     monkeypatch.setattr(NOTIFIERS, "known", {})
-    NOTIFIERS.learn(ROOM, lambda config: ROOM.read("notifier_config", config)[1])
+    NOTIFIERS.register(ROOM, lambda config: ROOM.parse_options("notifier_config", config)[1])
 
 
 @pytest.mark.usefixtures("room")
@@ -188,20 +190,20 @@ async def test_keys_are_replaced(node: ApiNode, api: TestClient) -> None:
     await put(api, "ops", 201, mail=MAIL)
     node.store_keys.insert(0, b"2" * 32)
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
-    await node.channels.seal_again()
+    await node.channels.reencrypt()
     record = node.mirror.table(CHANNELS)["ops"]
     del node.store_keys[1]
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
-    await node.channels.seal_again()
+    await node.channels.reencrypt()
     assert node.mirror.table(CHANNELS)["ops"] == record
 
     node.store_keys[0] = b"3" * 32
-    with pytest.raises(Unusable, match="--encrypt"):
-        node.channels.opened("ops")
+    with pytest.raises(UnusableRecordError, match="--encrypt"):
+        node.channels.decrypt_channel("ops")
     async with api.get("/v1/channels/ops") as response:
         shown = await response.json()
     assert "mail.password" in shown["fault"]
-    await node.channels.seal_again()
+    await node.channels.reencrypt()
     await problem(await api.put("/v1/channels/ops", json=shown), 400, "mail.password")
     assert (await put(api, "ops", mail=MAIL))["fault"] == ""
     assert opened(node, "ops")["mail"]["password"] == "hunter2"

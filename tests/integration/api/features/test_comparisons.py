@@ -10,9 +10,9 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
-from dkronpy.features.migration.kinds import COMPARISONS, MOVES
-from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, OldScheduler
-from dkronpy.features.migration.store.comparisons import Comparisons
+from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
+from dkronpy.features.migration.model.migration import Counterpart, Observation, OldRun, OldScheduler
+from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
@@ -29,7 +29,7 @@ CRON = Counterpart(OldScheduler.CRON, "date", schedule="* * * * *")
 async def shadow(api: TestClient, node: ApiNode, name: str = "a", **fields: Any) -> None:
     await create(api, name, **{"schedule": "* * * * *", "shadow": True, "timezone": "UTC", **fields})
     await node.state(name, adopted=node.mirror.jobs[name].value.since)
-    await node.moves.link(name, CRON, by="anna")
+    await node.moves.set_counterpart(name, CRON, by="anna")
 
 
 def skipped(fire: int, name: str = "a") -> Execution:
@@ -60,7 +60,7 @@ async def get(api: TestClient, path: str = "/v1/comparisons", **query: str) -> A
 
 async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node: ApiNode) -> None:
     await shadow(api, node)
-    assert await node.comparisons.wanted_since() == {"a": NOW}
+    assert await node.comparisons.read_observation_starts() == {"a": NOW}
     end = NOW + 10 * MINUTE
     await decide(node, end, *map(skipped, minutes(10)))
     await node.comparisons.add([seen(minutes(10), end)] * 2)
@@ -71,7 +71,7 @@ async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node:
     assert [each["status"] for each in await get(api, agreed_for="10m")] == ["green"]
     (machine,) = (await get(api, "/v1/jobs/a/comparison"))["machines"]
     assert (machine["node"], machine["most_delay_seconds"]) == (NODE, 1)
-    assert await node.comparisons.wanted_since() == {"a": end}
+    assert await node.comparisons.read_observation_starts() == {"a": end}
 
 
 async def counts(api: TestClient, name: str = "a") -> dict[str, int]:
@@ -89,7 +89,7 @@ async def test_only_fires_that_are_decided_and_stored_count(api: TestClient, nod
 
     await node.write(Put(node.keys.cursor(), encode(Cursor(end, sweeps=(Sweep(fires[3], "~", end - 1),)))))
     await node.comparisons.add([seen(fires, end)])
-    assert await node.comparisons.wanted_since() == {"a": fires[4] - 1}
+    assert await node.comparisons.read_observation_starts() == {"a": fires[4] - 1}
 
     await decide(node, end, *map(skipped, fires[4:]))
     await node.fly(Execution("a", fires[7], state=State.QUEUED, reason=Reason.NO_TARGET, fire=fires[7]))
@@ -129,7 +129,7 @@ async def test_each_fire_is_compared_by_the_definition_of_its_time(api: TestClie
 
 async def test_two_servers_count_each_fire_once(api: TestClient, node: ApiNode) -> None:
     await shadow(api, node)
-    other = Comparisons(node.store, node.mirror, node.catalog.now, node.history, node.catalog.jobs)
+    other = ComparisonStore(node.store, node.mirror, node.catalog.now, node.history, node.catalog.jobs)
     await decide(node, NOW + 10 * MINUTE, *map(skipped, minutes(10)))
     for server, count in ((node.comparisons, 2), (other, 7), (node.comparisons, 5), (other, 10)):
         await server.add([seen(minutes(count), NOW + count * MINUTE)])
@@ -167,8 +167,8 @@ async def test_another_counterpart_begins_anew(api: TestClient, node: ApiNode) -
     await shadow(api, node)
     await decide(node, NOW + MINUTE, skipped(FIRST))
     await node.comparisons.add([seen([FIRST], NOW + MINUTE)])
-    await node.moves.link("a", msgspec.structs.replace(CRON, name="uptime"), by="anna")
-    assert (await counts(api), await node.comparisons.wanted_since()) == ({}, {"a": NOW + MINUTE})
+    await node.moves.set_counterpart("a", msgspec.structs.replace(CRON, name="uptime"), by="anna")
+    assert (await counts(api), await node.comparisons.read_observation_starts()) == ({}, {"a": NOW + MINUTE})
     await decide(node, NOW + 2 * MINUTE, skipped(FIRST + MINUTE))
     await node.comparisons.add([seen(minutes(2), NOW + 2 * MINUTE)])
     assert await counts(api) == {"both": 1}
@@ -193,7 +193,7 @@ async def test_the_list_has_the_worst_first(api: TestClient, node: ApiNode) -> N
         ("agrees", "green"),
     ]
     assert [each["status"] for each in await get(api, "/v1/comparisons?job=agrees&job=child")] == ["differs", "waiting"]
-    assert "child" not in await node.comparisons.wanted_since()
+    assert "child" not in await node.comparisons.read_observation_starts()
     assert "import it with --shadow" in await problem(await api.get("/v1/jobs/plain/comparison"), 404)
     await problem(await api.get("/v1/comparisons?job=nobody"), 404)
     await problem(await api.get("/v1/comparisons?agreed_for=soon"), 400, "agreed_for")
@@ -218,7 +218,7 @@ async def test_observations_from_a_file(api: TestClient, node: ApiNode) -> None:
     await node.comparisons.add([Observation("a", node=NODE, problem="no log")])
     (comparison,) = await get(api, agreed_for="3m")
     assert (comparison["status"], comparison["agreed_seconds"]) == ("green", 180)
-    await recorded(node, lambda: any(act.value.action == "imported" for act in node.mirror.activity.values()))
+    await recorded(node, lambda: any(act.value.action == "imported" for act in node.mirror.audit_events.values()))
 
 
 async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in: SignedIn) -> None:
@@ -226,7 +226,7 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
     for name in ("a", "b"):
         await signed_in.job(name, schedule="* * * * *")
         await node.state(name, adopted=NOW)
-        await node.moves.link(name, CRON, by="anna")
+        await node.moves.set_counterpart(name, CRON, by="anna")
     await node.finish(Execution("a", FIRST, 1, NODE, State.FAILED, fire=FIRST, exit_code=3, output_size=4), b"mine")
     await decide(node, end)
     old = OldRun(FIRST, NODE, finished=FIRST + 1, exit_code=0, output="theirs")
@@ -246,9 +246,12 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
 async def taken(api: TestClient, node: ApiNode) -> None:
     await create(api, "a", schedule="* * * * *", timezone="UTC")
     await node.state("a", adopted=node.mirror.jobs["a"].value.since)
-    await node.moves.link("a", CRON, by="anna")
+    await node.moves.set_counterpart("a", CRON, by="anna")
     await node.write(
-        Put(node.keys.of(MOVES)("a"), encode(msgspec.structs.replace(node.mirror.table(MOVES)["a"].value, cut=NOW)))
+        Put(
+            node.keys.of(MIGRATIONS)("a"),
+            encode(msgspec.structs.replace(node.mirror.table(MIGRATIONS)["a"].value, cut=NOW)),
+        )
     )
 
 
@@ -257,7 +260,7 @@ async def runs_twice(node: ApiNode, fires: int, there: list[int], **fields: Any)
     times, end = minutes(fires), FIRST + fires * MINUTE - 1
     await decide(node, end, *(Execution("a", at, attempt=1, node=NODE, state=State.SUCCESS, fire=at) for at in times))
     await node.comparisons.add([seen([times[number] for number in there], end, **fields)])
-    return node.comparisons.running_twice() == ["a"]
+    return node.comparisons.jobs_running_twice() == ["a"]
 
 
 async def test_a_job_runs_twice_until_a_fire_runs_only_here(api: TestClient, node: ApiNode) -> None:

@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
@@ -26,16 +26,16 @@ MINUTE = 60 * SECOND
 def run(name: str, ago: int, state: State = State.SUCCESS, late: int = 0, node: str = NODE) -> Execution:
     """Return a run that was due this many ns ago, started `late` ns late and took a second."""
     due = NOW - ago
-    if not state.ran:
+    if not state.may_have_run:
         return Execution(name, due, 0, "", state, Reason.OVERLAP, fire=due, decided=due)
-    end = due + late + SECOND if state.final else None
+    end = due + late + SECOND if state.is_final else None
     return Execution(name, due, 1, node, state, fire=due, decided=due, started=due + late, finished=end)
 
 
 async def test_overview_reports_an_unavailable_history(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.cluster.monitoring.EVERY", 0.0)
+    monkeypatch.setattr("dkronpy.api.cluster.monitoring.CHECK_INTERVAL_SECONDS", 0.0)
     assert (await (await api.get("/v1/overview")).json())["history"] == "ok"
 
     async def away(*_: object) -> None:
@@ -260,7 +260,7 @@ async def test_reports_alarms_and_outages(node: ApiNode, api: TestClient) -> Non
     )
     await create(api, "job1")
     await create(api, "job2")
-    broken = Outage(Problem.MISSED, since=SEEN, due=SEEN, node="n2")
+    broken = Outage(OutageKind.MISSED, since=SEEN, due=SEEN, node="n2")
     await node.state("job1", outage=broken)
     await node.state("job2", outage=msgspec.structs.replace(broken, ended=SEEN + 1))
     found = await (await api.get("/v1/overview")).json()

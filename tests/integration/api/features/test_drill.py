@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.names import DRILL_JOB_NAME
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.features.drill.model import SETTLING, Condition, DrillFault, Strike
-from dkronpy.features.reports.receivers import told_at_end
+from dkronpy.features.drill.model import SETTLE_TIMEOUT_NS, DrillFault, DrillServerStatus, FaultInjection
+from dkronpy.features.reports.receivers import end_report_receivers
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
@@ -46,7 +46,9 @@ async def result(api: TestClient) -> Any:
 
 async def probed(node: ApiNode) -> None:
     for fire in FIRES:
-        await node.finish(Execution(PROBE, fire, 1, OTHER.name, State.SUCCESS, fire=fire, started=fire, finished=fire))
+        await node.finish(
+            Execution(DRILL_JOB_NAME, fire, 1, OTHER.name, State.SUCCESS, fire=fire, started=fire, finished=fire)
+        )
 
 
 async def test_a_dry_run_changes_nothing(node: ApiNode, api: TestClient) -> None:
@@ -57,14 +59,14 @@ async def test_a_dry_run_changes_nothing(node: ApiNode, api: TestClient) -> None
 
 async def test_a_drill_is_recorded_and_its_probe_expires_and_tells_nobody(node: ApiNode, api: TestClient) -> None:
     await begin(api, fault="freeze", duration="5s", node=NODE)
-    assert node.cluster.strikes == [Strike(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
-    probe = node.mirror.jobs[PROBE].value
+    assert node.cluster.strikes == [FaultInjection(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
+    probe = node.mirror.jobs[DRILL_JOB_NAME].value
     assert (probe.notify.to, probe.expires_at) == ((), AT + 67 * SECOND)
     hooked = node.settings.model_copy(update={"cronitor_endpoint": "http://127.0.0.1:1"})
-    assert [*told_at_end(hooked, probe)] == []
+    assert [*end_report_receivers(hooked, probe)] == []
     act = ("drilled", NODE, "freeze for 5s")
     await recorded(
-        node, lambda: act in [(a.value.action, a.value.name, a.value.detail) for a in node.mirror.activity.values()]
+        node, lambda: act in [(a.value.action, a.value.name, a.value.detail) for a in node.mirror.audit_events.values()]
     )
     assert "another drill is under way" in await problem(await api.post("/v1/drill", json=KILL), 409)
 
@@ -92,11 +94,11 @@ async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClie
         return await problem(await api.post("/v1/drill", json=KILL | fields), 409)
 
     assert "node1 leads now, not node2" in await refusal(node="node2")
-    node.cluster.conditions[NODE] = Condition(1)
+    node.cluster.conditions[NODE] = DrillServerStatus(1)
     assert "process 1" in await refusal()
     node.cluster.leader_name = None
     assert "no server leads" in await refusal()
-    node.cluster.conditions["node2"] = Condition(7, ("its clock is wrong",))
+    node.cluster.conditions["node2"] = DrillServerStatus(7, ("its clock is wrong",))
     assert "node2: its clock is wrong" in await refusal()
     node.cluster.others = [OTHER.with_status(MemberStatus.FAILED)]
     assert "node2: it is not alive" in await refusal()
@@ -104,15 +106,15 @@ async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClie
     assert "paused" in await refusal()
     node.cluster.others = [OTHER.with_status(MemberStatus.LEFT)]
     assert "no other server" in await refusal()
-    await create(api, PROBE)
+    await create(api, DRILL_JOB_NAME)
     assert "give that job another name" in await refusal()
     assert node.cluster.strikes == []
 
 
 async def test_the_probe_is_off_where_it_could_not_run(node: ApiNode, api: TestClient) -> None:
-    node.cluster.conditions["node2"] = Condition(7, no_probe="allow-commands does not have this command")
+    node.cluster.conditions["node2"] = DrillServerStatus(7, no_probe="allow-commands does not have this command")
     assert (await begin(api))["no_probe"] == "on node2, allow-commands does not have this command"
-    assert node.mirror.jobs[PROBE].value.disabled
+    assert node.mirror.jobs[DRILL_JOB_NAME].value.disabled
 
 
 async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode, api: TestClient) -> None:
@@ -123,13 +125,16 @@ async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode,
     await node.write(Put(node.keys.epoch(), encode(Epoch(2, "node2", AT + SECOND // 4))))
     node.now = BACK + 3 * SECOND
     assert await result(api) is None
-    node.cluster.conditions = {NODE: Condition(8, awake=BACK), "node2": Condition(7, ledger=(*FIRES, FIRES[2]))}
+    node.cluster.conditions = {
+        NODE: DrillServerStatus(8, awake=BACK),
+        "node2": DrillServerStatus(7, ledger=(*FIRES, FIRES[2])),
+    }
     assert await result(api) is None
-    node.now += SETTLING
+    node.now += SETTLE_TIMEOUT_NS
     shown = await result(api)
     assert [(one["job"], one["count"], one["first"]) for one in shown["missed"] + shown["twice"]] == [
         ("mine", 1, "2026-11-18T11:06:45Z"),
-        (PROBE, 1, "2026-11-18T11:06:43Z"),
+        (DRILL_JOB_NAME, 1, "2026-11-18T11:06:43Z"),
     ]
     figures = ("passed", "leader", "takeover_seconds", "back_seconds", "pid", "fires", "witnessed")
     assert [shown[name] for name in figures] == [False, "node2", 0.25, 1.1, 8, 7, 7]
@@ -147,5 +152,5 @@ async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: Test
 
 async def test_a_drill_without_a_fault_has_no_result(node: ApiNode, api: TestClient) -> None:
     await begin(api)
-    node.now, node.cluster.conditions[NODE] = BACK, Condition(7, spared="it no longer leads")
+    node.now, node.cluster.conditions[NODE] = BACK, DrillServerStatus(7, spared="it no longer leads")
     assert "unharmed: it no longer leads" in await problem(await api.get("/v1/drill"), 409)

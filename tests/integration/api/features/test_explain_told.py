@@ -9,12 +9,12 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem
+from dkronpy.core.model.outage import Flapping, NotificationReason, Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
-from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create, problem
@@ -30,10 +30,10 @@ def at(minute: int) -> int:
 
 
 def outage(first: int = 0, last: int = 0, **fields: Any) -> Outage:
-    return replace(Outage(Problem.FAILED, at(first), at(first + 1), at(first), at(last)), **fields)
+    return replace(Outage(OutageKind.FAILED, at(first), at(first + 1), at(first), at(last)), **fields)
 
 
-FIRST = Subject("job1", outage())
+FIRST = NotificationSubject("job1", outage())
 
 
 @dataclass
@@ -53,12 +53,12 @@ class Story:
         if state is State.SUCCESS:
             await self.node.state("job1", last_success=time)
 
-    async def message(self, minute: int, subject: Subject = FIRST, to: str = "ops", **fields: Any) -> None:
+    async def message(self, minute: int, subject: NotificationSubject = FIRST, to: str = "ops", **fields: Any) -> None:
         notification = Notification(to, at(minute), (subject,), **(fields or {"ended": at(minute)}))
         await self.node.write(Put(self.node.keys.of(NOTIFICATIONS)(f"{at(minute)}"), encode(notification)))
 
     async def told(self, minute: int = 0) -> str:
-        receivers = (await explain(self.api, rfc3339(at(minute))))["told"]["receivers"]
+        receivers = (await explain(self.api, format_rfc3339(at(minute))))["told"]["receivers"]
         lines = (f"{one['channel']} {one['state']}: {one['explanation']}".strip() for one in receivers)
         return "\n".join(lines).replace("Wed 18 Nov, ", "").replace(" UTC", "")
 
@@ -85,7 +85,7 @@ async def story(node: ApiNode, api: TestClient) -> Story:
 )
 async def test_what_became_of_the_message(story: Story, fields: dict[str, Any], cause: str, words: str) -> None:
     await story.run(0)
-    await story.message(1, Subject("job1", outage(cause=cause)), **fields)
+    await story.message(1, NotificationSubject("job1", outage(cause=cause)), **fields)
     assert await story.told() == Mentions(words)
 
 
@@ -104,19 +104,21 @@ async def test_a_receiver_knows_until_it_hears_of_the_recovery(story: Story) -> 
     for minute in (0, 10, 20, 30, 40):
         await story.run(minute, State.SUCCESS if minute == 30 else State.FAILED)
     await story.message(1)
-    await story.message(21, Subject("job1", outage(0, 20), Occasion.REMINDER))
-    await story.message(31, Subject("job1", outage(0, 20, ended=at(30), recovery_due=at(31))))
+    await story.message(21, NotificationSubject("job1", outage(0, 20), NotificationReason.REMINDER))
+    await story.message(31, NotificationSubject("job1", outage(0, 20, ended=at(30), recovery_due=at(31))))
     assert await story.told(0) == Mentions("ops told: … 12:01.")
     assert await story.told(10) == Mentions("ops knew: … 12:01 … broken")
     assert await story.told(40) == Mentions("ops unknown: … No message")
-    assert (await explain(story.api, rfc3339(at(30))))["told"] is None
+    assert (await explain(story.api, format_rfc3339(at(30))))["told"] is None
     assert (await explain(story.api))["told"]["run_id"] == str(at(40))
     assert (await explain(story.api, run=str(at(10))))["told"]["run_id"] == str(at(10))
 
 
 async def test_a_digest_only_has_the_newest_outage(story: Story) -> None:
     await story.run(0)
-    await story.message(21, Subject("job1", outage(20, 20), anew=True), digest=True, not_before=at(50), ended=at(50))
+    await story.message(
+        21, NotificationSubject("job1", outage(20, 20), anew=True), digest=True, not_before=at(50), ended=at(50)
+    )
     assert await story.told() == Mentions("newer failure … 12:50 … quiet time")
 
 
@@ -128,7 +130,7 @@ async def test_a_job_that_flaps(story: Story) -> None:
 
 
 async def test_a_message_about_a_slow_run_does_not_tell_its_failure(story: Story) -> None:
-    await story.message(-1, Subject("job1", outage(problem=Problem.LONG, since=at(-2))))
+    await story.message(-1, NotificationSubject("job1", outage(problem=OutageKind.LONG, since=at(-2))))
     await story.run(0)
     await story.node.state("job1", outage=outage(due=at(3)))
     assert await story.told() == Mentions("ops waiting: … not due")
@@ -219,18 +221,18 @@ async def test_a_blocked_job(story: Story) -> None:
     assert "not due yet" in await story.told()
     story.node.now = at(30)
     assert "blocked job" in await story.told(5)
-    blocked = Outage(Problem.MISSED, at(0), at(1), blocked_by="load", detail="it waits for load, which has failed")
+    blocked = Outage(OutageKind.MISSED, at(0), at(1), blocked_by="load", detail="it waits for load, which has failed")
     await story.node.state("load", outage=None)
-    await story.message(1, Subject("job1", blocked))
-    await story.message(21, Subject("job1", replace(blocked, ended=at(20), recovery_due=at(21))))
+    await story.message(1, NotificationSubject("job1", blocked))
+    await story.message(21, NotificationSubject("job1", replace(blocked, ended=at(20), recovery_due=at(21))))
     assert await story.told(5) == Mentions("ops told: … 12:01.")
-    assert (await explain(story.api, rfc3339(at(25))))["told"] is None
+    assert (await explain(story.api, format_rfc3339(at(25))))["told"] is None
 
 
 async def test_a_hidden_job_that_blocks_is_not_named(story: Story, signed_in: SignedIn) -> None:
-    blocked = Outage(Problem.MISSED, NOW, NOW, blocked_by="payroll", detail="it waits for payroll, which has failed")
+    blocked = Outage(OutageKind.MISSED, NOW, NOW, blocked_by="payroll", detail="it waits for payroll, which has failed")
     await story.node.state("job1", outage=blocked)
-    await story.message(1, Subject("job1", blocked))
+    await story.message(1, NotificationSubject("job1", blocked))
     await signed_in.role("few", level="viewer", jobs=["job1"])
     ben = await signed_in.token("ben", "few")
     for path in ("jobs/job1/explain", "notifications", "overview", "period"):

@@ -12,12 +12,12 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from dkronpy.features.migration.cutover import switcher
-from dkronpy.features.migration.cutover.switcher import Switcher
-from dkronpy.features.migration.health import switch_faults
-from dkronpy.features.migration.model.move import Errand, Findings, Question, Switched
-from dkronpy.features.migration.store.moves import moving_jobs
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
+from dkronpy.features.migration.cutover import coordinator
+from dkronpy.features.migration.cutover.coordinator import CutoverCoordinator
+from dkronpy.features.migration.health import find_cutover_faults
+from dkronpy.features.migration.model.migration import CutoverResult, DriverOperation, DriverRequest, DriverResponse
+from dkronpy.features.migration.store.migrations import migrating_jobs
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
@@ -33,17 +33,17 @@ class Stage:
 
     node: ApiNode
     api: TestClient
-    answers: dict[tuple[str, Errand], dict[str, Any]] = field(default_factory=dict)
+    answers: dict[tuple[str, DriverOperation], dict[str, Any]] = field(default_factory=dict)
     """What a node answers instead of success."""
-    asked: list[tuple[str, Errand, str]] = field(default_factory=list)
+    asked: list[tuple[str, DriverOperation, str]] = field(default_factory=list)
 
-    async def ask(self, question: Question) -> Findings:
+    async def ask(self, question: DriverRequest) -> DriverResponse:
         names = [subject.job.name for subject in question.subjects]
         self.asked += [(question.node, question.errand, name) for name in names]
-        success = {"cut": self.node.now} if question.errand in (Errand.STOP, Errand.RESUME) else {}
+        success = {"cut": self.node.now} if question.errand in (DriverOperation.STOP, DriverOperation.RESUME) else {}
         answer = self.answers.get((question.node, question.errand), success)
         self.node.now += 1
-        return Findings(switched=tuple(Switched(name, **answer) for name in names))
+        return DriverResponse(switched=tuple(CutoverResult(name, **answer) for name in names))
 
     async def add(self, name: str = "a", **fields: Any) -> None:
         await create(self.api, name, **{"schedule": "* * * * * *", "shadow": True, **fields})
@@ -65,20 +65,23 @@ class Stage:
                 self.node.now += SECOND // 2 + 7
                 for job in list(self.node.mirror.jobs.values()):
                     await self.node.state(job.value.name, adopted=job.value.since)
-                await asyncio.sleep(switcher.TICK)
+                await asyncio.sleep(coordinator.POLL_INTERVAL_SECONDS)
         return move
 
     async def sides(self, name: str = "a") -> list[bool | None]:
         """Return whether each revision is a shadow; None for one whose fires wait."""
-        return [None if edit.job.waits else edit.job.shadow for edit in await self.node.catalog.jobs.edits(name)]
+        return [
+            None if edit.job.awaits_cutover else edit.job.shadow
+            for edit in await self.node.catalog.jobs.list_edits(name)
+        ]
 
 
 @pytest.fixture
 async def stage(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Stage]:
-    monkeypatch.setattr(switcher, "TICK", 0.002)
-    monkeypatch.setattr(switcher, "AGAIN", 0.002)
+    monkeypatch.setattr(coordinator, "POLL_INTERVAL_SECONDS", 0.002)
+    monkeypatch.setattr(coordinator, "RETRY_DELAY_SECONDS", 0.002)
     stage = Stage(node, api)
-    running = asyncio.create_task(Switcher(node.catalog, stage.ask, node.cluster.members).run())
+    running = asyncio.create_task(CutoverCoordinator(node.catalog, stage.ask, node.cluster.members).run())
     yield stage
     assert running.cancel(), running.exception()
     await asyncio.wait([running])
@@ -95,7 +98,7 @@ async def test_take_and_give_back(stage: Stage) -> None:
     assert [errand for _, errand, _ in stage.asked] == ["check_stop", "stop", "check_resume", "resume"]
     sides = await stage.sides()
     assert (sides[:3], sides[-1], sides.count(None)) == ([True, None, True], True, 2)
-    acts = [act.value.detail for act in stage.node.mirror.activity.values() if act.value.action == "switched"]
+    acts = [act.value.detail for act in stage.node.mirror.audit_events.values() if act.value.action == "switched"]
     assert acts == [
         Mentions("asked … from cron"),
         "taken from cron",
@@ -107,10 +110,10 @@ async def test_take_and_give_back(stage: Stage) -> None:
 @pytest.mark.parametrize(
     ("errand", "answer", "failure"),
     [
-        (Errand.CHECK_STOP, {"refused": "no right"}, f"{NODE}: no right"),
-        (Errand.STOP, {"refused": "no right"}, f"{NODE}: no right"),
+        (DriverOperation.CHECK_STOP, {"refused": "no right"}, f"{NODE}: no right"),
+        (DriverOperation.STOP, {"refused": "no right"}, f"{NODE}: no right"),
         (
-            Errand.CHECK_STOP,
+            DriverOperation.CHECK_STOP,
             {"absent": True},
             Mentions(f"{NODE} … import … --by-hand"),
         ),
@@ -122,7 +125,7 @@ async def test_a_refused_switch_leaves_the_job_where_it_is(stage: Stage, errand,
     await stage.post("a/take")
     assert (await stage.until(side="there"))["failure"] == failure
     assert False not in await stage.sides()
-    assert not stage.node.mirror.jobs["a"].value.waits
+    assert not stage.node.mirror.jobs["a"].value.is_waiting
 
 
 async def test_a_job_is_not_taken_if_nobody_would_run_it(stage: Stage) -> None:
@@ -138,22 +141,22 @@ async def test_a_job_is_not_taken_if_nobody_would_run_it(stage: Stage) -> None:
 
 async def test_fires_wait_for_a_machine_that_does_not_answer(stage: Stage, api: TestClient) -> None:
     stage.node.cluster.others += [Member(name, "127.0.0.2", 8946, {}) for name in ("far", "without")]
-    stage.answers["without", Errand.CHECK_STOP] = {"absent": True}
-    stage.answers["far", Errand.STOP] = {"refused": "the disk is full"}
+    stage.answers["without", DriverOperation.CHECK_STOP] = {"absent": True}
+    stage.answers["far", DriverOperation.STOP] = {"refused": "the disk is full"}
     await stage.add()
     await stage.post("a/take")
     move = await stage.until(waiting="far: the disk is full")
     assert (move["side"], bool(move["fires_wait_since"])) == ("taking", True)
-    assert "far: the disk is full" in switch_faults(moving_jobs(stage.node.mirror))["switch"].details
+    assert "far: the disk is full" in find_cutover_faults(migrating_jobs(stage.node.mirror))["switch"].details
     for method, path in (("PATCH", "a"), ("DELETE", "a"), ("DELETE", "a/counterpart"), ("POST", "a/give-back")):
         async with api.request(method, f"/v1/jobs/{path}", json={}) as response:
             assert "is being switched" in await problem(response, 409)
     async with api.delete("/v1/jobs/a/switch") as response:
         assert "--by-hand" in await problem(response, 409)
-    del stage.answers["far", Errand.STOP]
+    del stage.answers["far", DriverOperation.STOP]
     await stage.until(side="here", waiting="")
-    assert ("without", Errand.STOP, "a") not in stage.asked
-    assert switch_faults(moving_jobs(stage.node.mirror)) == {}
+    assert ("without", DriverOperation.STOP, "a") not in stage.asked
+    assert find_cutover_faults(migrating_jobs(stage.node.mirror)) == {}
 
 
 async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
@@ -174,10 +177,10 @@ async def test_by_hand(stage: Stage, api: TestClient) -> None:
     assert (await stage.post("a/take", by_hand=True))["by_hand"]
     stage.node.now = NOW + 10 * SECOND
     for at, status in ((NOW - SECOND, 409), (NOW + 11 * SECOND, 400)):
-        async with api.post("/v1/jobs/a/switch", json={"at": rfc3339(at)}) as response:
+        async with api.post("/v1/jobs/a/switch", json={"at": format_rfc3339(at)}) as response:
             await problem(response, status, "at")
-    move = await stage.post("a/switch", at=rfc3339(NOW + 4 * SECOND))
-    assert (move["side"], move["cut"]) == ("here", rfc3339(NOW + 4 * SECOND))
+    move = await stage.post("a/switch", at=format_rfc3339(NOW + 4 * SECOND))
+    assert (move["side"], move["cut"]) == ("here", format_rfc3339(NOW + 4 * SECOND))
     await stage.post("a/give-back", by_hand=True)
     stage.node.now += 3 * SECOND
     async with api.delete("/v1/jobs/a/switch") as response:

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.outage import Outage, Problem
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.outage import Outage, OutageKind
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.features.alerts.kinds import ALARMS
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.dashboard.api import period
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.store.contract import Put, StoreError
 from tests.integration.api.conftest import NOW, create
 from tests.integration.api.features.test_silences import BROKEN, read
@@ -24,14 +24,16 @@ from tests.support.agents.signed_in import SignedIn
 
 @pytest.fixture(autouse=True)
 def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(period, "SHARED", -1.0)
+    monkeypatch.setattr(period, "CACHE_SECONDS", -1.0)
 
 
 async def test_the_worst_come_first(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
     hours = {"urgent": 1, "blocks-two": 2, "blocks-one": 3, "old": 5, "new": 4, "late": 6, "taken": 7}
     for name, age in hours.items():
         await create(api, name, notify={"level": "urgent" if name == "urgent" else "normal"})
-        await node.state(name, outage=Outage(Problem.LATE if name == "late" else Problem.FAILED, NOW - age * HOUR, 0))
+        await node.state(
+            name, outage=Outage(OutageKind.LATE if name == "late" else OutageKind.FAILED, NOW - age * HOUR, 0)
+        )
     for name, parent in {"a": "blocks-two", "b": "a", "c": "blocks-one", "d": "late"}.items():
         await create(api, name, parent_job=parent)
     await api.post("/v1/jobs/taken/acknowledgement")
@@ -44,7 +46,7 @@ async def test_the_worst_come_first(node: ApiNode, api: TestClient, monkeypatch:
     async def kept() -> list[str]:
         return [one["job"] for one in (await read(api, "/v1/period?worst_first=true"))["broken"]]
 
-    monkeypatch.setattr(period, "SHOWN", 3)
+    monkeypatch.setattr(period, "MAX_LISTED_JOBS", 3)
     assert await kept() == ["urgent", "blocks-two", "blocks-one"]
     await api.delete("/v1/jobs/c")
     assert await kept() == ["urgent", "blocks-two", "old"]
@@ -56,8 +58,8 @@ async def test_a_job_says_whether_it_is_broken(node: ApiNode, api: TestClient) -
     await create(api)
     await node.state("job1", outage=BROKEN)
     shown = (await read(api, "/v1/jobs/job1"))["outage"]
-    assert shown == {"problem": "failed", "since": rfc3339(NOW - MINUTE), "blocked": False}
-    await node.state("job1", outage=Outage(Problem.FAILED, NOW - MINUTE, 0, ended=NOW))
+    assert shown == {"problem": "failed", "since": format_rfc3339(NOW - MINUTE), "blocked": False}
+    await node.state("job1", outage=Outage(OutageKind.FAILED, NOW - MINUTE, 0, ended=NOW))
     assert (await read(api, "/v1/jobs/job1"))["outage"] is None
 
 
@@ -92,7 +94,10 @@ async def test_rows_have_their_people_and_follow_the_roles(node: ApiNode, signed
         return [(one["owner"], one["updated_at"], one["may_run"], one["blocks"]) for one in answer["broken"]]
 
     own = await read(ann, "/v1/period")
-    assert rows(own) == [("Shop", rfc3339(NOW + MINUTE), True, 0), ("db@example.com", rfc3339(NOW), False, 0)]
+    assert rows(own) == [
+        ("Shop", format_rfc3339(NOW + MINUTE), True, 0),
+        ("db@example.com", format_rfc3339(NOW), False, 0),
+    ]
     assert own["broken"][0]["updated_by"] == "ann"
     assert [row[2:] for row in rows(await read(signed_in.admin, "/v1/period"))] == [(True, 1), (True, 0)]
 
@@ -103,7 +108,7 @@ async def test_rows_do_not_need_the_store(node: ApiNode, api: TestClient, monkey
 
     await create(api)
     await node.state("job1", outage=BROKEN)
-    monkeypatch.setattr(Jobs, "author", away)
+    monkeypatch.setattr(JobRecordWriter, "find_author", away)
     assert [(one["job"], one["updated_by"]) for one in (await read(api, "/v1/period"))["broken"]] == [("job1", "")]
 
 

@@ -7,9 +7,9 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.client import AsyncClient
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.dashboard.api import period
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import NODE, ApiNode
@@ -23,13 +23,13 @@ DAY = 24 * HOUR
 def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     """The server starts at `NOW`, and answers are not shared between the requests of a test."""
     monkeypatch.setattr("time.time_ns", lambda: NOW)
-    monkeypatch.setattr(period, "SHARED", -1.0)
+    monkeypatch.setattr(period, "CACHE_SECONDS", -1.0)
 
 
 def run(job: str, ago: int, state: State = State.SUCCESS, late: int = 0) -> Execution:
     """Return a run that was due this many ns ago and took a second."""
     due = NOW - ago
-    if not state.ran:
+    if not state.may_have_run:
         return Execution(job, due, 0, "", state, Reason.OVERLAP, fire=due, decided=due)
     return Execution(
         job, due, 1, NODE, state, fire=due, decided=due, started=due + late, finished=due + late + SECOND,
@@ -40,7 +40,7 @@ def run(job: str, ago: int, state: State = State.SUCCESS, late: int = 0) -> Exec
 async def look(api: TestClient, since: int | None = None, until: int | None = None) -> dict[str, object]:
     """Return the answer for a period between these ages (ns)."""
     limits = {"since": since, "until": until}
-    query = {name: rfc3339(NOW - ago) for name, ago in limits.items() if ago is not None}
+    query = {name: format_rfc3339(NOW - ago) for name, ago in limits.items() if ago is not None}
     async with api.get("/v1/period", params=query) as response:
         assert response.status == 200, await response.text()
         return await response.json()
@@ -59,7 +59,7 @@ async def test_counts_are_those_of_the_lists(node: ApiNode, api: TestClient) -> 
     both = await look(api, 41 * HOUR, 26 * HOUR)
     assert both["total"] == {name: 2 * count for name, count in results.items()}
     for name, status in {"failed": "failed,timed_out,lost", "killed": "killed", "success": "success"}.items():
-        query = {"status": status, "since": rfc3339(NOW - 41 * HOUR), "until": rfc3339(NOW - 26 * HOUR)}
+        query = {"status": status, "since": format_rfc3339(NOW - 41 * HOUR), "until": format_rfc3339(NOW - 26 * HOUR)}
         listed = await (await api.get("/v1/executions", params=query)).json()
         assert len(listed) == 2 * results[name]
 
@@ -96,10 +96,10 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
     skipped = msgspec.structs.replace(run("never", 2 * MINUTE, State.SKIPPED), reason=Reason.NO_TARGET)
     await node.finish(skipped)
     outages = {
-        "broken": Outage(Problem.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR),
-        "late": Outage(Problem.LATE, NOW - MINUTE, 0, NOW - MINUTE, NOW - MINUTE, detail="it started 5m late"),
-        "never": Outage(Problem.MISSED, NOW - 2 * MINUTE, 0, skipped.group, skipped.group, count=7),
-        "worked": Outage(Problem.FAILED, NOW - 3 * HOUR, 0, NOW - 3 * HOUR, NOW - 3 * HOUR, ended=NOW - 2 * HOUR),
+        "broken": Outage(OutageKind.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR),
+        "late": Outage(OutageKind.LATE, NOW - MINUTE, 0, NOW - MINUTE, NOW - MINUTE, detail="it started 5m late"),
+        "never": Outage(OutageKind.MISSED, NOW - 2 * MINUTE, 0, skipped.group, skipped.group, count=7),
+        "worked": Outage(OutageKind.FAILED, NOW - 3 * HOUR, 0, NOW - 3 * HOUR, NOW - 3 * HOUR, ended=NOW - 2 * HOUR),
     }
     for name, outage in outages.items():
         await node.state(name, outage=outage)
@@ -111,8 +111,8 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
     assert [one["run"]["state"] for one in found["broken"] if "run" in one] == ["skipped", "failed"]
     assert found["broken_count"] == 3
     assert [(one["job"], one["recovered"], one["last_line"]) for one in found["recovered"]] == [
-        ("worked", rfc3339(NOW - 2 * HOUR), "worked refused"),
-        ("elsewhere", rfc3339(NOW - 2 * HOUR + SECOND), "elsewhere refused"),
+        ("worked", format_rfc3339(NOW - 2 * HOUR), "worked refused"),
+        ("elsewhere", format_rfc3339(NOW - 2 * HOUR + SECOND), "elsewhere refused"),
         ("gone", None, "gone refused"),
     ]
 
@@ -125,20 +125,20 @@ async def test_a_job_has_recovered_with_its_first_success(node: ApiNode, api: Te
     await create(api)
     failed = [run("job1", age, State.FAILED) for age in (30 * HOUR, HOUR)]
     await node.history.write([*failed, *(run("job1", age) for age in (29 * HOUR, 28 * HOUR, MINUTE))], [])
-    last = Outage(Problem.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR, ended=NOW - MINUTE)
+    last = Outage(OutageKind.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR, ended=NOW - MINUTE)
     await node.state("job1", outage=last)
     for limits, worked in {(31 * HOUR, 25 * HOUR): 29 * HOUR - SECOND, (25 * HOUR, 0): MINUTE}.items():
-        assert [one["recovered"] for one in (await look(api, *limits))["recovered"]] == [rfc3339(NOW - worked)]
+        assert [one["recovered"] for one in (await look(api, *limits))["recovered"]] == [format_rfc3339(NOW - worked)]
 
 
 async def test_a_job_that_had_no_node_is_among_the_recovered(node: ApiNode, api: TestClient) -> None:
     await create(api)
     skipped = msgspec.structs.replace(run("job1", HOUR, State.SKIPPED), reason=Reason.NO_TARGET)
     await node.finish(skipped)
-    outage = Outage(Problem.MISSED, NOW - HOUR, 0, skipped.group, skipped.group, ended=NOW - MINUTE)
+    outage = Outage(OutageKind.MISSED, NOW - HOUR, 0, skipped.group, skipped.group, ended=NOW - MINUTE)
     await node.state("job1", outage=outage)
     found = await look(api)
-    assert [(one["job"], one["recovered"]) for one in found["recovered"]] == [("job1", rfc3339(NOW - MINUTE))]
+    assert [(one["job"], one["recovered"]) for one in found["recovered"]] == [("job1", format_rfc3339(NOW - MINUTE))]
 
 
 async def test_failures_that_a_retry_mended_and_disabled_jobs_are_no_troubles(node: ApiNode, api: TestClient) -> None:
@@ -156,7 +156,7 @@ async def test_failures_that_a_retry_mended_and_disabled_jobs_are_no_troubles(no
 
 async def test_answers_are_shared_for_a_moment(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
     await create(api)
-    monkeypatch.setattr(period, "SHARED", 60.0)
+    monkeypatch.setattr(period, "CACHE_SECONDS", 60.0)
     assert (await look(api))["total"]["success"] == 0
     await node.history.write([run("job1", HOUR)], [])
     assert (await look(api))["total"]["success"] == 0
@@ -168,11 +168,11 @@ async def test_the_client_asks_for_a_period(node: ApiNode, api: TestClient) -> N
     await node.history.write([run("job1", 30 * HOUR), run("job1", HOUR)], [])
     async with AsyncClient(str(api.make_url("/"))) as client:
         assert (await client.period())["total"]["success"] == 1
-        assert (await client.period(rfc3339(NOW - 31 * HOUR)))["total"]["success"] == 2
+        assert (await client.period(format_rfc3339(NOW - 31 * HOUR)))["total"]["success"] == 2
 
 
 async def test_the_limits_are_checked(api: TestClient) -> None:
-    late, early = rfc3339(NOW), rfc3339(NOW - HOUR)
+    late, early = format_rfc3339(NOW), format_rfc3339(NOW - HOUR)
     message = await problem(await api.get("/v1/period", params={"since": late, "until": early}), 400, "since")
     assert "earlier than until" in message
     await problem(await api.get("/v1/period?since=yesterday"), 400, "since")

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.outage import Flapping, Outage, Problem
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.outage import Flapping, Outage, OutageKind
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.store import silences
@@ -17,7 +17,7 @@ from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import Person, SignedIn
 
-BROKEN = Outage(Problem.FAILED, NOW - MINUTE, NOW)
+BROKEN = Outage(OutageKind.FAILED, NOW - MINUTE, NOW)
 AT_NOON = {"schedule": "0 0 12 * * *", "duration": "1h", "timezone": "UTC"}
 NOON = NOW - NOW % DAY + 12 * HOUR
 
@@ -51,16 +51,16 @@ async def test_a_silence_lasts_until_its_end(node: ApiNode, api: TestClient) -> 
         "jobs": ["db-*"],
         "nodes": [],
         "channels": [],
-        "until": rfc3339(NOW + 2 * HOUR),
+        "until": format_rfc3339(NOW + 2 * HOUR),
         "until_success": False,
         "windows": [],
         "reason": "it moves",
         "taken": False,
-        "created_at": rfc3339(NOW),
+        "created_at": format_rfc3339(NOW),
         "created_by": "api",
         "handed_over_by": "",
         "active": True,
-        "active_until": rfc3339(NOW + 2 * HOUR),
+        "active_until": format_rfc3339(NOW + 2 * HOUR),
         "next_window_at": None,
     }
     assert await read(api, "/v1/silences") == await read(api, "/v1/silences?job=db-a") == [made]
@@ -91,11 +91,11 @@ async def test_a_silence_can_be_ended(api: TestClient) -> None:
 async def test_a_maintenance_window_applies_only_at_its_times(node: ApiNode, api: TestClient) -> None:
     await create(api, schedule="@manually")
     made = await silence(api, jobs=["job1"], windows=[AT_NOON])
-    assert (made["active"], made["next_window_at"], made["windows"]) == (False, rfc3339(NOON), [AT_NOON])
+    assert (made["active"], made["next_window_at"], made["windows"]) == (False, format_rfc3339(NOON), [AT_NOON])
     assert await silenced(api) == []
     node.now = NOON
     (shown,) = await read(api, "/v1/silences")
-    assert (shown["active_until"], shown["next_window_at"]) == (rfc3339(NOON + HOUR), rfc3339(NOON + DAY))
+    assert (shown["active_until"], shown["next_window_at"]) == (format_rfc3339(NOON + HOUR), format_rfc3339(NOON + DAY))
     assert await silenced(api) == ["job1"]
     node.now = NOON + HOUR
     assert await silenced(api) == []
@@ -129,8 +129,8 @@ async def test_when_a_success_ends_it(node: ApiNode, api: TestClient, body: Any,
         ({"jobs": ["*"]}, "for", "is missing"),
         ({"jobs": ["job1"], "for": "0s"}, "for", "at least 1s"),
         ({"jobs": ["job1"], "for": 2}, "for", "unit"),
-        ({"jobs": ["job1"], "for": "1h", "until": rfc3339(NOW + HOUR)}, "", "either for or until"),
-        ({"jobs": ["job1"], "until": rfc3339(NOW)}, "until", "has passed"),
+        ({"jobs": ["job1"], "for": "1h", "until": format_rfc3339(NOW + HOUR)}, "", "either for or until"),
+        ({"jobs": ["job1"], "until": format_rfc3339(NOW)}, "until", "has passed"),
         ({"nodes": ["n1"], "until_success": True}, "until_success", "exactly one job"),
         ({"jobs": ["job1"], "windows": [AT_NOON | {"schedule": "noon"}]}, "windows.0.schedule", "has 1 field"),
         ({"jobs": ["job1"], "windows": [AT_NOON | {"timezone": "Mars"}]}, "windows.0.timezone", "Mars"),
@@ -146,9 +146,9 @@ async def test_errors_name_the_field(node: ApiNode, api: TestClient, body: Any, 
 
 
 async def test_the_number_of_silences_is_limited(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(silences, "MAX_SILENCES", silences.MAX_OF_JOB + 1)
+    monkeypatch.setattr(silences, "MAX_TEAM_SILENCES", silences.MAX_JOB_SILENCES + 1)
     await create(api)
-    for _ in range(silences.MAX_OF_JOB):
+    for _ in range(silences.MAX_JOB_SILENCES):
         await silence(api, jobs=["job1"])
     assert "end some" in await problem(await api.post("/v1/silences", json={"jobs": ["job1"]}), 400, "jobs")
     await silence(api, "1h", nodes=["n1"])
@@ -162,8 +162,8 @@ async def test_the_number_of_silences_is_limited(api: TestClient, monkeypatch: p
 async def test_outages_show_what_covers_them_for_all_channels(node: ApiNode, api: TestClient) -> None:
     for name in ("here", "there"):
         await create(api, name)
-    await node.state("here", outage=Outage(Problem.FAILED, NOW, NOW, where=("n1",)), flapping=Flapping(NOW - DAY, 3))
-    await node.state("there", outage=Outage(Problem.FAILED, NOW, NOW, where=("n1", "n2")), flapping=Flapping(NOW, 2))
+    await node.state("here", outage=Outage(OutageKind.FAILED, NOW, NOW, where=("n1",)), flapping=Flapping(NOW - DAY, 3))
+    await node.state("there", outage=Outage(OutageKind.FAILED, NOW, NOW, where=("n1", "n2")), flapping=Flapping(NOW, 2))
 
     async def check(here: Any) -> None:
         for path, field in (("/v1/overview", "outages"), ("/v1/period", "broken")):
@@ -185,9 +185,9 @@ async def test_a_failure_is_taken_and_given_back(node: ApiNode, api: TestClient)
     await problem(await api.post("/v1/jobs/nobody/acknowledgement"), 404)
     await node.state("job1", outage=BROKEN)
     first = await (await api.post(path)).json()
-    assert (first["taken"], first["until_success"], first["until"]) == (True, True, rfc3339(NOW + 4 * HOUR))
+    assert (first["taken"], first["until_success"], first["until"]) == (True, True, format_rfc3339(NOW + 4 * HOUR))
     second = await (await api.post(path, json={"for": "1d", "reason": "a new disk"})).json()
-    assert (second["until"], second["reason"]) == (rfc3339(NOW + DAY), "a new disk")
+    assert (second["until"], second["reason"]) == (format_rfc3339(NOW + DAY), "a new disk")
     assert await read(api, "/v1/silences") == [second]
     assert (await read(api, "/v1/jobs/job1"))["taken_by"] == "api"
     assert await (await api.delete(path)).json() == second

@@ -14,28 +14,29 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.config import Scope, Token
-from dkronpy.core.model.auth.roles import Level, Role
-from dkronpy.core.model.job import Job, JobState, JobStatus
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.cluster.config import FileToken, TokenScope
+from dkronpy.core.model.auth.roles import Role, RoleLevel
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.core.values.units import DAY
 from dkronpy.features.dashboard.kinds import VIEWS
-from dkronpy.features.standby.copier import Copier
+from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.kinds import DELETIONS
-from dkronpy.features.standby.model import BY, Bulletin, Inquiry, Stance
-from dkronpy.features.standby.partner import Partner
-from dkronpy.features.standby.rules import Copied, Setback
+from dkronpy.features.standby.model import STANDBY_AUTHOR, PairingStatus, SyncRequest, SyncResponse
+from dkronpy.features.standby.peer_client import PeerClusterClient
+from dkronpy.features.standby.rules import CopyResult, SyncFailure
 from dkronpy.features.standby.store import pairing_of
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import job
 from tests.support.agents.api_node import ApiNode, api_node
 from tests.support.mentions import Mentions
 from tests.support.processes import free_port
 
-STANCE = Stance("west", "", schedules=False, turn=0, copied=0)
+STANCE = PairingStatus("west", "", schedules=False, turn=0, copied=0)
 KEY, OTHER_KEY = b"k" * 16, b"o" * 16
 
 
@@ -44,19 +45,19 @@ class Regions:
     east: ApiNode
     api: TestClient[Any, Any]
     west: ApiNode
-    partner: Partner
-    copier: Copier
+    partner: PeerClusterClient
+    copier: RecordCopier
 
     async def send(self, method: str, path: str, body: object = None) -> None:
         async with self.api.request(method, path, json=body) as response:
             assert response.ok, await response.text()
 
-    async def bulletin(self) -> Bulletin:
-        bulletin = await self.partner.exchange(self.copier.inquiry(STANCE))
-        assert isinstance(bulletin, Bulletin), bulletin
+    async def bulletin(self) -> SyncResponse:
+        bulletin = await self.partner.exchange(self.copier.next_request(STANCE))
+        assert isinstance(bulletin, SyncResponse), bulletin
         return bulletin
 
-    async def copy(self, *unseen: str) -> Copied:
+    async def copy(self, *unseen: str) -> CopyResult:
         mine = pairing_of(self.west.mirror)
         assert mine is not None
         mine = msgspec.structs.replace(mine, value=msgspec.structs.replace(mine.value, unseen=unseen))
@@ -75,11 +76,11 @@ async def regions(tmp_path: Path) -> AsyncGenerator[Regions]:
         TestClient(TestServer(east.app)) as api,
     ):
         east.store_keys, west.store_keys = [KEY], [KEY]
-        await east.pairings.begin(standby=False)
-        await west.pairings.begin(standby=True)
-        sealing = Sealing(lambda: west.store_keys)
-        copier = Copier(west.store, west.mirror, west.catalog.now, sealing)
-        partner = Partner([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
+        await east.pairings.create(standby=False)
+        await west.pairings.create(standby=True)
+        sealing = SecretCipher(lambda: west.store_keys)
+        copier = RecordCopier(west.store, west.mirror, west.catalog.now, sealing)
+        partner = PeerClusterClient([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
         yield Regions(east, api, west, partner, copier)
         await partner.close()
 
@@ -105,7 +106,7 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
     ):
         await regions.send(method, path, body)
     await east.state("z", success_count=3, adopted=1)
-    assert await regions.copy() == Copied()
+    assert await regions.copy() == CopyResult()
     kinds = "jobs", "calendars", "groups", "settings", "pings", "links", "linkkey", "triggers", "pause", "silences"
     for kind in kinds:
         assert records(west, kind) == records(east, kind) != {}, kind
@@ -120,13 +121,13 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
 
     await regions.send("POST", "/v1/jobs", job("z"))
     await regions.copy()
-    assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
+    assert [edit.job is None for edit in await west.catalog.jobs.list_edits("z")] == [False, True, False]
 
 
 async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
     regions: Regions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.features.standby.copier.PAGE", 2)
+    monkeypatch.setattr("dkronpy.features.standby.copier.RECORDS_PER_PAGE", 2)
     mine, sent = pairing_of(regions.west.mirror), []
     assert mine is not None
     for name in "abcde":
@@ -147,13 +148,13 @@ async def test_a_whole_copy_finds_deletions_if_the_other_cluster_sends_no_keys(r
     await regions.send("DELETE", "/v1/groups/a")
     for _ in range(3):
         copied = await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), keys=None), mine)
-    assert (copied, records(regions.west, "groups")) == (Copied(), {})
+    assert (copied, records(regions.west, "groups")) == (CopyResult(), {})
 
 
 async def test_the_copy_has_the_time_zone_whatever_its_own_host_has(regions: Regions) -> None:
-    await regions.east.catalog.zones.begin("Asia/Tokyo", server="n1")
-    await regions.west.catalog.zones.begin("Europe/Berlin", server="n1")
-    assert await regions.copy() == Copied()
+    await regions.east.catalog.zones.initialize("Asia/Tokyo", server="n1")
+    await regions.west.catalog.zones.initialize("Europe/Berlin", server="n1")
+    assert await regions.copy() == CopyResult()
     zone = regions.west.mirror.zone
     assert zone is not None
     assert (zone.name, zone.follows) == ("Asia/Tokyo", "")
@@ -186,9 +187,9 @@ async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> 
 
     await west.catalog.secrets.put("db", "own", None, by="ann")
     west.store_keys = [OTHER_KEY, KEY]
-    assert await regions.copy() == Copied()
-    assert [west.catalog.secrets.opened(name) for name in ("db", "mail")] == ["own", "swordfish"]
-    assert "hidden" in str(west.channels.opened("ops"))
+    assert await regions.copy() == CopyResult()
+    assert [west.catalog.secrets.read_value(name) for name in ("db", "mail")] == ["own", "swordfish"]
+    assert "hidden" in str(west.channels.decrypt_channel("ops"))
 
     for name in ("db", "mail"):
         await regions.send("DELETE", f"/v1/secrets/{name}")
@@ -204,7 +205,7 @@ async def test_what_was_made_here_is_deleted_only_if_the_other_cluster_has_delet
         await regions.send("PUT", f"/v1/secrets/{name}", {"value": "swordfish"})
         await regions.send("DELETE", f"/v1/secrets/{name}")
     await west.catalog.secrets.put("renewed", "newer", None, by="ann")
-    assert await regions.copy() == Copied()
+    assert await regions.copy() == CopyResult()
     assert west.mirror.secrets.keys() == {"renewed", "own"}
 
 
@@ -220,7 +221,7 @@ async def test_old_marks_of_deletions_are_removed(regions: Regions) -> None:
 async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluster_changes_it(regions: Regions) -> None:
     west = regions.west
     await regions.send("PUT", "/v1/secrets/db", {"value": "swordfish"})
-    await regions.east.catalog.roles.put(Role("team", Level.VIEWER), by="ann")
+    await regions.east.catalog.roles.put(Role("team", RoleLevel.VIEWER), by="ann")
     await regions.copy()
     async with TestClient(TestServer(west.app)) as api:
         for path in ("/v1/secrets/db", "/v1/roles/team"):
@@ -231,8 +232,8 @@ async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluste
         assert missing == Mentions("secrets/db … deleted")
         assert (west.mirror.secrets, west.mirror.roles) == ({}, {})
     await regions.send("PUT", "/v1/secrets/db", {"value": "marlin"})
-    assert await regions.copy() == Copied()
-    assert west.catalog.secrets.opened("db") == "marlin"
+    assert await regions.copy() == CopyResult()
+    assert west.catalog.secrets.read_value("db") == "marlin"
 
 
 async def test_a_deletion_is_forgotten_if_the_other_cluster_is_restored(regions: Regions) -> None:
@@ -263,9 +264,9 @@ async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: R
     west = regions.west
     await regions.send("POST", "/v1/jobs", job("a"))
     await regions.east.state("a", success_count=1, last_success=9, status=JobStatus.SUCCESS)
-    await west.state("a", outage=Outage(Problem.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
+    await west.state("a", outage=Outage(OutageKind.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
     await west.write(Put(west.keys.backfill("a"), encode(Backfill(1, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2)))))
-    await west.catalog.roles.put(Role("team", Level.VIEWER), by=BY)
+    await west.catalog.roles.put(Role("team", RoleLevel.VIEWER), by=STANDBY_AUTHOR)
     assert pairing_of(west.mirror) is not None
     await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), pairing_of(west.mirror))
     copy = regions.copier.states["a"]
@@ -300,8 +301,8 @@ async def test_nothing_is_copied_once_the_role_has_changed(regions: Regions) -> 
 async def test_a_cluster_that_gives_way_takes_no_more_changes(regions: Regions) -> None:
     await regions.send("POST", "/v1/jobs", job("a"))
     east = (await regions.bulletin()).stance.id
-    answer = await regions.partner.exchange(Inquiry(Stance("west", east, schedules=True, turn=1, copied=0)))
-    assert isinstance(answer, Bulletin)
+    answer = await regions.partner.exchange(SyncRequest(PairingStatus("west", east, schedules=True, turn=1, copied=0)))
+    assert isinstance(answer, SyncResponse)
     assert (answer.stance.schedules, answer.stopped) == (False, False)
     assert ("paused", "scheduling") in [(act.action, act.kind) for act in records(regions.east, "activity").values()]
     posted = "/v1/jobs", "/v1/jobs/a/run", "/v1/unpause", "/v1/silences", "/take/a/link"
@@ -313,17 +314,17 @@ async def test_a_cluster_that_gives_way_takes_no_more_changes(regions: Regions) 
 
 @pytest.mark.parametrize("token", ["", "wrong", "reader"])
 async def test_a_refusal_by_one_server_is_no_silence(tmp_path: Path, token: str) -> None:
-    tokens = (Token(Scope.READ, "ann", hashlib.sha256(b"reader").digest()),)
+    tokens = (FileToken(TokenScope.READ, "ann", hashlib.sha256(b"reader").digest()),)
     async with api_node(tmp_path, tokens=tokens) as node, TestServer(node.app) as server:
-        partner = Partner([f"http://127.0.0.1:{free_port()}", str(server.make_url(""))], token)
-        setback = await partner.exchange(Inquiry(STANCE))
+        partner = PeerClusterClient([f"http://127.0.0.1:{free_port()}", str(server.make_url(""))], token)
+        setback = await partner.exchange(SyncRequest(STANCE))
         await partner.close()
-    assert isinstance(setback, Setback)
-    assert (setback.silent, "role admin" in setback.text) == (False, True)
+    assert isinstance(setback, SyncFailure)
+    assert (setback.is_peer_down, "role admin" in setback.text) == (False, True)
 
 
 async def test_a_cluster_without_a_leader_is_silent(regions: Regions, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(regions.east.cluster, "leader", lambda: None)
-    setback = await regions.partner.exchange(Inquiry(STANCE))
-    assert isinstance(setback, Setback)
-    assert setback.silent
+    setback = await regions.partner.exchange(SyncRequest(STANCE))
+    assert isinstance(setback, SyncFailure)
+    assert setback.is_peer_down

@@ -38,7 +38,7 @@ async def usual(node: ApiNode, api: TestClient, name: str, schedule: str, minute
 
 
 def ran(job: str, start: str, minutes: int, state: State = State.SUCCESS, node: str = NODE, **fields: Any) -> Execution:
-    finished = at(start) + minutes * MINUTE if state.final else None
+    finished = at(start) + minutes * MINUTE if state.is_final else None
     return Execution(job, at(start), 1, node, state, started=at(start), finished=finished, **fields)
 
 
@@ -136,15 +136,15 @@ async def test_many_jobs_at_once_share_the_last_lane(node: ApiNode, api: TestCli
 
 
 async def test_what_is_cut_off_is_said(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(timeline, "MAX_RUNS_OF_ROW", 2)
-    monkeypatch.setattr(tracks, "MAX_STEPS_OF_JOB", 120)
+    monkeypatch.setattr(timeline, "MAX_RUNS_PER_ROW", 2)
+    monkeypatch.setattr(tracks, "MAX_FORECAST_STEPS_PER_JOB", 120)
     await usual(node, api, "a", "RRULE:FREQ=SECONDLY", 0.1)
     await usual(node, api, "b", "0 * * * *", 1)
     await node.history.write([ran("a", f"0{hour}:00", 1) for hour in range(5)], [])
     cut = {name: (row["known_from"], row["known_until"]) for name, row in (await rows(api)).items()}
     assert cut == {"a": ("2027-01-04T03:00:00Z", "2027-01-04T12:03:00Z"), "b": (None, None)}
     assert (await got(api, "/overlaps"))["known_until"] == "2027-01-04T12:02:01Z"
-    monkeypatch.setattr(tracks, "MAX_STEPS", 3)
+    monkeypatch.setattr(tracks, "MAX_FORECAST_STEPS", 3)
     assert (await rows(api, job="b"))["b"]["known_until"] == "2027-01-04T16:00:00Z"
 
 

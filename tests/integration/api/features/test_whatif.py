@@ -19,8 +19,8 @@ NONE = dict.fromkeys(("added", "removed", "moved", "elsewhere", "fewer_nodes", "
 @pytest.fixture(autouse=True)
 def _patient_on_a_monday(node: ApiNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node.now = parse_rfc3339("2027-01-04T11:59:59.5Z")
-    monkeypatch.setattr(whatif, "PATIENCE", 600)
-    monkeypatch.setattr(whatif, "PATIENCE_WITH_OTHERS", 600)
+    monkeypatch.setattr(whatif, "CHANGED_JOBS_SECONDS", 600)
+    monkeypatch.setattr(whatif, "OTHER_JOBS_SECONDS", 600)
 
 
 async def asked(api: Any, **question: Any) -> dict[str, Any]:

@@ -94,7 +94,7 @@ async def test_an_act_says_that_values_are_cut(node: ApiNode, api: TestClient) -
     created, changed = await _changes(api)
     assert created["level"] == (None, "viewer")
     assert changed == {"groups": (["…"], ["all", "…"])}
-    assert all(len(encode(act.value)) < 7000 for act in node.mirror.activity.values())
+    assert all(len(encode(act.value)) < 7000 for act in node.mirror.audit_events.values())
 
 
 async def test_only_administrators_see_the_values_of_tokens(signed_in: SignedIn) -> None:
@@ -197,9 +197,9 @@ async def test_the_secrets_of_jobs_are_only_said_to_change(node: ApiNode, api: T
 async def test_acts_of_older_releases_find_their_versions(node: ApiNode, api: TestClient) -> None:
     await _edit_a_job(node, api)
     expected = await _changes(api, job_values="true")
-    for id, act in [*node.mirror.activity.items()]:
+    for id, act in [*node.mirror.audit_events.items()]:
         old = msgspec.structs.replace(act.value, version=0, at=act.value.at + 1000)
-        await node.write(Put(node.keys.audit_entry(id), encode(old)))
+        await node.write(Put(node.keys.audit_event(id), encode(old)))
     assert await _changes(api, job_values="true") == expected
 
 

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.core.model.job import Job, parse_job
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.mentions import Mentions
@@ -182,7 +182,7 @@ async def test_stops_when_the_store_fails(node: ApiNode, api: TestClient, monkey
 
     async def fail(new: Job, **options: Any) -> Any:
         if new.name == "b":
-            raise Unavailable("it does not answer")
+            raise StoreUnavailableError("it does not answer")
         return await put(new, **options)
 
     monkeypatch.setattr(node.catalog.jobs, "put", fail)
@@ -201,7 +201,7 @@ async def test_a_long_chain_of_parents(api: TestClient) -> None:
 
 
 async def test_a_dry_run_needs_no_token_that_may_write(node: ApiNode, api: TestClient) -> None:
-    tokens = (Token(Scope.READ, "dashboard", hashlib.sha256(b"secret").digest()),)
+    tokens = (FileToken(TokenScope.READ, "dashboard", hashlib.sha256(b"secret").digest()),)
     node.settings = node.settings.model_copy(update={"tokens": tokens})
     for dry_run, status in ((True, 200), (False, 403)):
         body, headers = {"jobs": [job()], "dry_run": dry_run}, {"Authorization": "Bearer secret"}

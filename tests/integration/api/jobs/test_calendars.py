@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.base.job_json import JobJson
-from dkronpy.api.base.shapes import time_or_null
+from dkronpy.api.base.job_json import JobJsonCache
+from dkronpy.api.base.schemas import time_or_null
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.mentions import Mentions
@@ -52,8 +52,8 @@ async def test_create_change_and_delete_a_calendar(node: ApiNode, api: TestClien
 async def test_calendars_are_known_after_a_restart(node: ApiNode, api: TestClient) -> None:
     await api.put("/v1/calendars/company", json=COMPANY)
     await create(api, schedule="0 9 * * *", timezone="Europe/Berlin", calendars=["company"])
-    restarted = JobJson(node.mirror, lambda: NOW)
-    assert time_or_null(restarted.next(node.mirror.jobs["job1"])) == "2026-11-20T08:00:00Z"
+    restarted = JobJsonCache(node.mirror, lambda: NOW)
+    assert time_or_null(restarted.next_fire(node.mirror.jobs["job1"])) == "2026-11-20T08:00:00Z"
 
 
 async def test_events(node: ApiNode, api: TestClient) -> None:

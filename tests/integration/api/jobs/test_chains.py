@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from tests.integration.api.conftest import NOW, create, events
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import Person, SignedIn
@@ -24,16 +24,16 @@ async def blocked(api: TestClient | Person) -> dict[str, list[str]]:
 @pytest.mark.parametrize(
     ("problem", "depends_on", "waits"),
     [
-        (Problem.FAILED, ["first"], True),
-        (Problem.LONG, ["first"], False),
-        (Problem.FAILED, [{"job": "first", "on": "failure"}], False),
-        (Problem.FAILED, [{"job": "first", "on": "completion"}], False),
-        (Problem.MISSED, [{"job": "first", "on": "completion"}], True),
-        (Problem.FAILED, ["first", "well"], True),
-        (Problem.FAILED, {"parents": ["first", "well"], "require": "any"}, False),
+        (OutageKind.FAILED, ["first"], True),
+        (OutageKind.LONG, ["first"], False),
+        (OutageKind.FAILED, [{"job": "first", "on": "failure"}], False),
+        (OutageKind.FAILED, [{"job": "first", "on": "completion"}], False),
+        (OutageKind.MISSED, [{"job": "first", "on": "completion"}], True),
+        (OutageKind.FAILED, ["first", "well"], True),
+        (OutageKind.FAILED, {"parents": ["first", "well"], "require": "any"}, False),
     ],
 )
-async def test_who_waits(node: ApiNode, api: TestClient, problem: Problem, depends_on: Any, waits: bool) -> None:
+async def test_who_waits(node: ApiNode, api: TestClient, problem: OutageKind, depends_on: Any, waits: bool) -> None:
     for name in ("first", "well"):
         await create(api, name)
     await create(api, "second", schedule="", depends_on=depends_on)
@@ -53,7 +53,7 @@ async def test_readers_of_events_learn_of_the_jobs_below(node: ApiNode, api: Tes
         stream = events(response)
         await anext(stream)
         for ended, blockers in ((0, ["first"]), (NOW, [])):
-            await node.state("first", outage=Outage(Problem.FAILED, NOW, NOW, ended=ended))
+            await node.state("first", outage=Outage(OutageKind.FAILED, NOW, NOW, ended=ended))
             assert (await anext(stream))[1]["job"]["blocked_by"] == blockers
 
 
@@ -63,6 +63,6 @@ async def test_the_jobs_of_other_teams_are_not_named(node: ApiNode, signed_in: S
     await signed_in.job("a-third", parent_job="a-second")
     await signed_in.role("team", level="viewer", jobs=["a-*"])
     for name in ("b-first", "a-second"):
-        await node.state(name, outage=Outage(Problem.FAILED, NOW, NOW))
+        await node.state(name, outage=Outage(OutageKind.FAILED, NOW, NOW))
     assert await blocked(signed_in.admin) == {"a-second": ["b-first"], "a-third": ["a-second", "b-first"]}
     assert await blocked(await signed_in.token("ann", "team")) == {"a-third": ["a-second"]}

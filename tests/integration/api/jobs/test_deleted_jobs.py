@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.job import JobState
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import Figures
+from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
@@ -66,7 +66,7 @@ async def again(node: ApiNode, api: TestClient) -> int:
 @pytest.mark.parametrize("seen", [False, True], ids=["the leader has not seen it", "its history is away"])
 async def test_runs_of_the_deleted_job_are_hidden(node: ApiNode, api: TestClient, again: int, *, seen: bool) -> None:
     if seen:
-        state = JobState(adopted=again + 1, purge=again, figures=Figures(origin=again))
+        state = JobState(adopted=again + 1, purge=again, figures=RunStatistics(origin=again))
         await node.write(Put(node.keys.state("job1"), encode(state)))
     assert await shown(api) == []
     job: Any = await listed(api, "/v1/jobs/job1")
@@ -90,7 +90,7 @@ async def test_runs_of_the_deleted_job_are_hidden(node: ApiNode, api: TestClient
 
 
 async def test_runs_of_the_new_job_are_shown(node: ApiNode, api: TestClient, again: int) -> None:
-    state = JobState(adopted=again + 1, purge=again, figures=Figures(origin=again), success_count=1)
+    state = JobState(adopted=again + 1, purge=again, figures=RunStatistics(origin=again), success_count=1)
     await node.write(Put(node.keys.state("job1"), encode(state)))
     own = [ran(again + SECOND), ran(again + 2 * SECOND, State.RUNNING)]
     await node.fly(own[0])

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.job import JobStatus
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.storage.store.contract import MAX_BYTES
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
 
@@ -434,7 +434,7 @@ async def test_changes(node: ApiNode, api: TestClient) -> None:
 async def test_rejects_a_job_too_large_for_the_store(api: TestClient, length: int) -> None:
     values = {f"k{n}": "x" * (length // 10) for n in range(10)}
     response = await api.post("/v1/jobs", json=job(executor_config={"command": "date", **values}))
-    if length < MAX_BYTES // 4:
+    if length < MAX_COMMIT_BYTES // 4:
         assert response.status == 201
     else:
         await problem(response, 400, "")

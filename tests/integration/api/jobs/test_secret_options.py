@@ -9,7 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.options.processors import PROCESSORS
 from dkronpy.executors.found import installed
 from tests.integration.api.conftest import create, job, problem
@@ -191,10 +191,12 @@ async def test_a_placeholder_without_a_stored_value_is_an_error(node: ApiNode, a
 
 
 async def test_packages_declare_secrets_too(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    secret = Option("url", OptionType.SECRET)
-    executors.learn(Description("hook", options=(secret,)))
+    secret = PluginOption("url", OptionType.SECRET)
+    executors.register_installed(PluginDescription("hook", options=(secret,)))
     monkeypatch.setattr(PROCESSORS, "known", {})
-    PROCESSORS.learn(Description("push", options=(secret, Option("timeout", default="1s"))), lambda _: ())
+    PROCESSORS.register(
+        PluginDescription("push", options=(secret, PluginOption("timeout", default="1s"))), lambda _: ()
+    )
     options = {"url": "https://example.com/hunter2"}
     await create(api, executor="hook", executor_config=options, processors={"push": options})
     assert await ask(api, "GET", "/v1/search?search=hunter2") == []
@@ -233,4 +235,4 @@ async def test_a_secret_can_be_created_without_replacing_one(node: ApiNode, api:
     for value, status in (("first", 201), ("second", 412)):
         async with api.put("/v1/secrets/db", json={"value": value}, headers={"If-None-Match": "*"}) as response:
             assert response.status == status
-    assert node.catalog.secrets.opened("db") == "first"
+    assert node.catalog.secrets.read_value("db") == "first"

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.auth.callers import Callers
-from dkronpy.api.base.access import Caller
+from dkronpy.api.auth.callers import Authenticator
+from dkronpy.api.base.access import ApiCaller
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.auth.roles import Access, Level, Role
-from dkronpy.storage.catalog.writers.secrets import Unusable
+from dkronpy.core.model.auth.roles import Access, Role, RoleLevel
+from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode, FakeKeyring
 
@@ -36,10 +36,10 @@ async def listed(api: TestClient) -> list[dict[str, Any]]:
 def team(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Return a function that gives all callers a role for the jobs and secrets of team A."""
 
-    def sign_in(level: Level = Level.EDITOR) -> None:
+    def sign_in(level: RoleLevel = RoleLevel.EDITOR) -> None:
         access = Access((Role("a", level, jobs=("team-a-*",)),))
-        monkeypatch.setattr(Callers, "find", lambda *_: Caller("ann", access))
-        monkeypatch.setattr(Settings, "demands_sign_in", True)
+        monkeypatch.setattr(Authenticator, "authenticate", lambda *_: ApiCaller("ann", access))
+        monkeypatch.setattr(Settings, "requires_authentication", True)
 
     return sign_in
 
@@ -52,13 +52,15 @@ async def test_create_use_change_and_delete_a_secret(node: ApiNode, api: TestCli
     assert (await listed(api))[0]["jobs"] == ["job1"]
     assert "job1" in await problem(await api.delete("/v1/secrets/db"), 409, "name")
     assert (await put(api, "db", 200, value="hunter3"))["description"] == "of the database"
-    assert node.catalog.secrets.opened("db") == "hunter3"
+    assert node.catalog.secrets.read_value("db") == "hunter3"
     await put(api, "db", 200, description="")
-    assert node.catalog.secrets.opened("db") == "hunter3"
+    assert node.catalog.secrets.read_value("db") == "hunter3"
     async with api.delete("/v1/jobs/job1"), api.delete("/v1/secrets/db") as response:
         assert (response.status, (await response.json())["name"]) == (200, "db")
     await problem(await api.delete("/v1/secrets/db"), 404)
-    acts = {(act.value.action, act.value.detail) for act in node.mirror.activity.values() if act.value.kind == "secret"}
+    acts = {
+        (act.value.action, act.value.detail) for act in node.mirror.audit_events.values() if act.value.kind == "secret"
+    }
     assert acts == {("created", ""), ("changed", "value"), ("changed", "description"), ("deleted", "")}
 
 
@@ -94,11 +96,11 @@ async def test_secrets_need_a_key(node: ApiNode, api: TestClient) -> None:
     async with api.post("/v1/keyring/remove", json={"key": base64.b64encode(b"k" * 32).decode()}) as response:
         assert response.status == 200
     node.store_keys = node.store_keys[:1]
-    assert node.catalog.secrets.opened("db") == VALUE
+    assert node.catalog.secrets.read_value("db") == VALUE
     node.store_keys = []
     assert "--encrypt" in await problem(await api.put("/v1/secrets/db", json={"value": "new"}), 400, "value")
-    with pytest.raises(Unusable, match="set it again"):
-        node.catalog.secrets.opened("db")
+    with pytest.raises(UnusableRecordError, match="set it again"):
+        node.catalog.secrets.read_value("db")
     assert [("db" in fault) for fault in node.catalog.secrets.faults()] == [True]
 
 
@@ -165,7 +167,7 @@ async def test_a_role_covers_the_secrets_whose_names_fit(api: TestClient, team: 
     use = {"command": "date", "env": {"A": {"secret": "db"}}}
     await problem(await api.post("/v1/jobs", json=job("team-a-job", executor_config=use)), 400, "executor_config.env")
     await create(api, "team-a-job", executor_config=use | {"env": {"A": {"secret": "team-a-db"}}})
-    team(Level.RUNNER)
+    team(RoleLevel.RUNNER)
     wanted = job("team-a-job", executor_config=use | {"env": {"A": {"secret": "team-a-db"}}})
     async with api.post("/v1/apply", json={"jobs": [wanted], "dry_run": True}) as response:
         assert [row["action"] for row in await response.json()] == ["unchanged"]

@@ -9,12 +9,13 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.api.jobs.activity import changes
-from dkronpy.core.model.job import Edit, Handover, Job, JobStatus
+from dkronpy.api.jobs.audit_log import describe_edits
+from dkronpy.core.model.job import CutoverMarker, Edit, Job
+from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.dashboard.api import period
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -36,7 +37,7 @@ WRITES = [
 def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     """The server starts at `NOW`, and answers are not shared between the requests of a test."""
     monkeypatch.setattr("time.time_ns", lambda: NOW)
-    monkeypatch.setattr(period, "SHARED", -1.0)
+    monkeypatch.setattr(period, "CACHE_SECONDS", -1.0)
 
 
 async def ask(api: TestClient, path: str, method: str = "GET", body: object = None) -> Any:
@@ -116,8 +117,8 @@ async def test_nothing_starts_a_shadow(node: ApiNode, api: TestClient) -> None:
     link = await ask(api, "/v1/jobs/job1/links", "POST", {"once": True})
     for path, body in (
         ("/v1/jobs/job1/run", None),
-        ("/v1/jobs/job1/run", {"at": rfc3339(NOW + MINUTE)}),
-        ("/v1/jobs/job1/backfill", {"from": rfc3339(NOW - MINUTE)}),
+        ("/v1/jobs/job1/run", {"at": format_rfc3339(NOW + MINUTE)}),
+        ("/v1/jobs/job1/backfill", {"from": format_rfc3339(NOW - MINUTE)}),
         ("/v1/jobs?runoncreate", job()),
         (link["path"], None),
     ):
@@ -137,7 +138,7 @@ async def test_a_backfill_leaves_out_what_the_old_scheduler_may_have_run(node: A
     await ask(api, "/v1/jobs/job1", "PATCH", {"shadow": False})
     await node.state("job1", adopted=NOW)
     await node.write(Put(node.keys.cursor(), encode(Cursor(NOW, "job1"))))
-    body = {"from": rfc3339(NOW - 3 * MINUTE), "dry_run": True}
+    body = {"from": format_rfc3339(NOW - 3 * MINUTE), "dry_run": True}
     choice = await ask(api, "/v1/jobs/job1/backfill", "POST", body)
     assert (choice["fires"], choice["left_out"]) == ([], {"shadow": 3})
     assert len((await ask(api, "/v1/jobs/job1/backfill", "POST", {**body, "policy": "all"}))["fires"]) == 3
@@ -162,7 +163,7 @@ async def test_fires_say_where_they_would_run(node: ApiNode, api: TestClient) ->
     await node.finish(skipped("job1", fire))
     (record,) = await ask(api, "/v1/jobs/job1/executions?skipped=true")
     assert (record["reason"], record["would_run_on"]) == ("shadow", [NODE])
-    past, coming = [await ask(api, f"/v1/jobs/job1/explain?at={rfc3339(at)}") for at in (fire, fire + MINUTE)]
+    past, coming = [await ask(api, f"/v1/jobs/job1/explain?at={format_rfc3339(at)}") for at in (fire, fire + MINUTE)]
     assert past["explanation"] == Mentions("did not run … shadow … on node1")
     assert coming["verdict"] == "will_not_run"
     assert coming["explanation"] == Mentions("shadow … would run on node1")
@@ -170,9 +171,9 @@ async def test_fires_say_where_they_would_run(node: ApiNode, api: TestClient) ->
 
 def test_a_switch_is_one_change() -> None:
     shadow = Job("a", shadow=True)
-    inside = [replace(shadow, handover=Handover(open=True)), Job("a", handover=Handover(elsewhere=("n1",)))]
+    inside = [replace(shadow, handover=CutoverMarker(open=True)), Job("a", handover=CutoverMarker(elsewhere=("n1",)))]
     edits = [Edit(since, job=definition) for since, definition in enumerate((shadow, *inside, Job("a")), 1)]
-    assert [(change.action, [*change.changes]) for change in changes(edits)] == [
+    assert [(change.action, [*change.changes]) for change in describe_edits(edits)] == [
         ("changed", ["shadow"]),
         ("created", []),
     ]

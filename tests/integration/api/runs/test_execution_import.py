@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.job import JobState
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.storage.catalog.keys import encode
@@ -93,7 +93,7 @@ async def test_imports_states_and_binary_output(node: ApiNode, api: TestClient) 
     failed, timed_out = await shown(api)
     assert (timed_out["state"], timed_out["exit_code"], timed_out["output_size"]) == ("timed_out", 137, 256)
     assert (failed["state"], failed["error"]) == ("failed", "no such command")
-    assert (await node.history.output("job1", 1, 1, "n1")).data == data
+    assert (await node.history.read_output("job1", 1, 1, "n1")).data == data
 
 
 async def test_keeps_what_the_other_system_knows_of_a_run(node: ApiNode, api: TestClient) -> None:
@@ -138,7 +138,7 @@ async def test_waits_until_the_leader_has_counted_the_executions(node: ApiNode, 
 
 
 async def test_says_that_nobody_counts_the_executions(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.runs.imports.COUNT_WAIT", 0.05)
+    monkeypatch.setattr("dkronpy.api.runs.imports.COUNT_TIMEOUT_SECONDS", 0.05)
     await create(api)
     async with api.post(PATH, params={"count": "true"}, json=[ran()]) as response:
         assert "add them again" in await problem(response, 503)
@@ -189,7 +189,9 @@ async def test_rejects_executions_that_are_in_flight_here(node: ApiNode, api: Te
     await create(api)
     group = NOW - 1000
     record = RunRecord((Execution("job1", group, 1, "n1", State.RUNNING),))
-    await node.mirror.reached(await node.store.commit([], [Put(node.keys.run("job1", group), encode(record))]))
+    await node.mirror.wait_for_revision(
+        await node.store.commit([], [Put(node.keys.run("job1", group), encode(record))])
+    )
     async with api.post(PATH, json=[ran()]) as response:
         assert "the cluster is running it" in await problem(response, 400, "[0]")
 
@@ -197,6 +199,6 @@ async def test_rejects_executions_that_are_in_flight_here(node: ApiNode, api: Te
 async def test_rejects_imports_while_the_history_is_being_deleted(node: ApiNode, api: TestClient) -> None:
     await create(api)
     state = encode(JobState(purge=NOW - 5))
-    await node.mirror.reached(await node.store.commit([], [Put(node.keys.state("job1"), state)]))
+    await node.mirror.wait_for_revision(await node.store.commit([], [Put(node.keys.state("job1"), state)]))
     async with api.post(PATH, json=[ran()]) as response:
         assert "being deleted" in await problem(response, 409)

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution, State, Trigger, Usage
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.storage.history.sqlite.history import SqliteHistory
@@ -22,7 +22,7 @@ from tests.support.agents.api_node import NODE, ApiNode, api_node
 def ran(
     group: int, state: State = State.SUCCESS, *, job: str = "job1", attempt: int = 1, node: str = NODE
 ) -> Execution:
-    over = state.final
+    over = state.is_final
     return Execution(
         job,
         group,
@@ -406,7 +406,7 @@ async def test_clear_waits_for_the_leader(node: ApiNode, api: TestClient, monkey
     async with api.delete("/v1/jobs/job1/executions") as response:
         assert (response.status, (await response.json())["success_count"]) == (200, 0)
     await leader
-    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_WAIT", 0.01)
+    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_TIMEOUT_SECONDS", 0.01)
     async with api.delete("/v1/jobs/job1/executions") as response:
         assert (response.status, (await response.json())["name"]) == (202, "job1")
     assert "job1" in node.mirror.clears
@@ -538,7 +538,7 @@ async def test_lists_say_which_failures_are_over(node: ApiNode, api: TestClient)
     await create(api)
     for n in range(3):
         await node.finish(ran(NOW + n * 5 * SECOND, State.FAILED if n != 1 else State.SUCCESS))
-    outage = Outage(Problem.FAILED, NOW, NOW, group=NOW + 10 * SECOND)
+    outage = Outage(OutageKind.FAILED, NOW, NOW, group=NOW + 10 * SECOND)
     await node.state("job1", last_success=NOW + 6 * SECOND, outage=outage)
     assert [e.get("recovered") for e in await listed(api, "/v1/executions")] == [False, None, True]
     await node.state("job1", outage=msgspec.structs.replace(outage, ended=NOW), last_success=NOW + 20 * SECOND)

@@ -10,10 +10,10 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Origin, ParentRun, Reason, State, Trigger
-from dkronpy.core.model.runs.figures import RunMark
+from dkronpy.core.model.runs.execution import Execution, Obstacle, ParentRun, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -42,7 +42,7 @@ async def words(node: ApiNode, api: TestClient, *executions: Execution, at: str 
     await create(api)
     node.now = NOW + 65 * SECOND
     for execution in executions:
-        await (node.finish(execution) if execution.state.final else node.fly(execution))
+        await (node.finish(execution) if execution.state.is_final else node.fly(execution))
     return (await explain(api, at))["explanation"].removeprefix("Wed 18 Nov, 11:06:50 UTC: ")
 
 
@@ -82,10 +82,10 @@ async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) ->
 
     unknown = "no live node has the job's tags (node=db1). Start a node with these tags, or change the tags."
     assert await told() == unknown, "the fire does not wait for a node that nobody knows"
-    executors.learn(Description("docker"))
+    executors.register_installed(PluginDescription("docker"))
     lacking = Mentions("no live node … docker … Start")
     assert await told(executor="docker", executor_config={}) == lacking
-    mark = RunMark("5-1-db1", 5, 5, 6, 0)
+    mark = ExecutionSummary("5-1-db1", 5, 5, 6, 0)
     await node.state("job1", last_good=mark)
     assert await told() == Mentions("db1 is away … 1m")
     await node.state("job1", last_good=None)
@@ -189,7 +189,7 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
 async def test_why_a_fire_did_not_run(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
 ) -> None:
-    skipped = Blocker(reason, detail).record(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
+    skipped = Blocker(reason, detail).apply_to(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
     assert (await words(node, api, skipped)) == Mentions(f"did not run … {says}")
 
 
@@ -215,7 +215,7 @@ async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: 
 async def test_why_a_run_waits(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
 ) -> None:
-    waiting = Blocker(reason, detail).record(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
+    waiting = Blocker(reason, detail).apply_to(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
     assert await words(node, api, waiting) == Mentions(f"waiting … {says}")
 
 
@@ -235,12 +235,12 @@ async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
 
 async def test_who_started_a_run(node: ApiNode, api: TestClient) -> None:
     runs = {
-        Mentions("anna … by hand … succeeded"): (Trigger.MANUAL, Origin("anna")),
+        Mentions("anna … by hand … succeeded"): (Trigger.MANUAL, TriggerOrigin("anna")),
         Mentions("after load … 11:06:40 … succeeded"): (
             Trigger.PARENT,
-            Origin(parents=(ParentRun("load", 5, NOW),)),
+            TriggerOrigin(parents=(ParentRun("load", 5, NOW),)),
         ),
-        Mentions("trigger file … succeeded"): (Trigger.FILE, Origin("node1")),
+        Mentions("trigger file … succeeded"): (Trigger.FILE, TriggerOrigin("node1")),
     }
     for says, (trigger, origin) in runs.items():
         run = msgspec.structs.replace(ran(DUE), trigger=trigger, origin=origin)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.core.model.runs.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.runs.test_records import external
@@ -29,8 +29,8 @@ async def ping(api: TestClient, path: str, body: bytes | None = None, **headers:
         assert (response.status, await response.text()) == (200, "OK")
 
 
-def _token(letter: str, scope: Scope) -> Token:
-    return Token(scope, letter, hashlib.sha256(letter.encode() * 32).digest())
+def _token(letter: str, scope: TokenScope) -> FileToken:
+    return FileToken(scope, letter, hashlib.sha256(letter.encode() * 32).digest())
 
 
 def reports(node: ApiNode) -> list[HostReport]:
@@ -38,7 +38,7 @@ def reports(node: ApiNode) -> list[HostReport]:
 
 
 async def output(node: ApiNode, report: HostReport) -> bytes:
-    return (await node.history.output("job1", report.group, 1, report.host)).data
+    return (await node.history.read_output("job1", report.group, 1, report.host)).data
 
 
 def later(node: ApiNode, seconds: int) -> None:
@@ -133,7 +133,9 @@ async def test_a_ping_needs_no_token_and_may_use_any_host_name(api: TestClient, 
     await external(api)
     path = await ping_path(api)
     await ping(api, path, Host="cron.example.com")
-    node.settings = node.settings.model_copy(update={"tokens": (_token("w", Scope.WRITE), _token("r", Scope.READ))})
+    node.settings = node.settings.model_copy(
+        update={"tokens": (_token("w", TokenScope.WRITE), _token("r", TokenScope.READ))}
+    )
     await ping(api, path, Host="cron.example.com")
     await problem(await api.get("/v1/jobs/job1/ping"), 401)
     await problem(await api.get("/v1/jobs/job1/ping", headers={"Authorization": f"Bearer {'r' * 32}"}), 403)

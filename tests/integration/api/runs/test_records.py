@@ -37,7 +37,7 @@ def report(node: ApiNode, id: str = "a-1") -> HostReport:
 
 async def output(node: ApiNode, execution: str) -> bytes:
     group, attempt, host = execution.split("-", 2)
-    return (await node.history.output("job1", int(group), int(attempt), host)).data
+    return (await node.history.read_output("job1", int(group), int(attempt), host)).data
 
 
 async def test_reports_are_stored_in_any_order(api: TestClient, node: ApiNode) -> None:

@@ -9,12 +9,12 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.records import RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Origin, ParentRun, Reason, State
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, TriggerOrigin
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
-from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
@@ -44,12 +44,12 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
     async with api.get("/v1/events?only=trigger,execution") as stream:
         received = events(stream)
         await anext(received)
-        triggered = await (await api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW + SECOND)})).json()
+        triggered = await (await api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + SECOND)})).json()
         created = await (await api.post("/v1/jobs?runoncreate", json=triggered)).json()
         sent = [(await anext(received))[1] for _ in range(2)]
     parents = (ParentRun("other", NOW - 7, NOW),)
     running = msgspec.structs.replace(
-        ran(NOW - 5, State.RUNNING), origin=Origin(parents=parents), concurrency_group="db"
+        ran(NOW - 5, State.RUNNING), origin=TriggerOrigin(parents=parents), concurrency_group="db"
     )
     await node.fly(running)
     answers = [triggered, created, sent]
@@ -59,7 +59,7 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
         "executions",
         "busy",
         "groups/db",
-        f"jobs/job1/explain?at={rfc3339(NOW - 5)}",
+        f"jobs/job1/explain?at={format_rfc3339(NOW - 5)}",
     ):
         answers.append(await listed(api, f"/v1/{path}"))
         assert named_in(answers[-1]), path
@@ -68,8 +68,8 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
 
 
 async def test_notifications_name_the_runs_that_failed(node: ApiNode, api: TestClient) -> None:
-    failed = Subject("job1", Outage(Problem.FAILED, NOW, NOW, group=NOW - 5, last=NOW - 3))
-    fault = Subject("disk", Outage(Problem.FAULT, NOW, NOW))
+    failed = NotificationSubject("job1", Outage(OutageKind.FAILED, NOW, NOW, group=NOW - 5, last=NOW - 3))
+    fault = NotificationSubject("disk", Outage(OutageKind.FAULT, NOW, NOW))
     await node.write(Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, (failed, fault)))))
     (found,) = await listed(api, "/v1/notifications")
     named = [(subject["run_id"], subject["last_run_id"]) for subject in found["subjects"]]
@@ -78,9 +78,11 @@ async def test_notifications_name_the_runs_that_failed(node: ApiNode, api: TestC
 
 async def test_notifications_of_a_period(node: ApiNode, api: TestClient) -> None:
     for n in range(4):
-        notification = Notification("ops", NOW + n * SECOND, (Subject("job1", Outage(Problem.FAILED, NOW, NOW)),))
+        notification = Notification(
+            "ops", NOW + n * SECOND, (NotificationSubject("job1", Outage(OutageKind.FAILED, NOW, NOW)),)
+        )
         await node.write(Put(node.keys.of(NOTIFICATIONS)(str(n)), encode(notification)))
-    period = f"since={rfc3339(NOW + SECOND)}&until={rfc3339(NOW + 2 * SECOND)}"
+    period = f"since={format_rfc3339(NOW + SECOND)}&until={format_rfc3339(NOW + 2 * SECOND)}"
     assert [one["id"] for one in await listed(api, f"/v1/notifications?{period}")] == ["2", "1"]
     assert await problem(await api.get("/v1/notifications?since=soon"), 400, "since")
 
@@ -157,14 +159,14 @@ async def test_a_run_that_another_server_has_just_stored(
 ) -> None:
     """The mirror has not seen the trigger yet: the server waits for it instead of denying the run."""
     await create(api)
-    reached, asked, apply = node.mirror.reached, asyncio.Event(), node.mirror._apply
+    reached, asked, apply = node.mirror.wait_for_revision, asyncio.Event(), node.mirror._apply
     kept: list[Any] = []
 
     async def noted(revision: int) -> None:
         asked.set()
         await reached(revision)
 
-    monkeypatch.setattr(node.mirror, "reached", noted)
+    monkeypatch.setattr(node.mirror, "wait_for_revision", noted)
     monkeypatch.setattr(node.mirror, "_apply", kept.append)
     await node.store.commit([], [Put(node.keys.trigger("job1", NOW), encode(TriggerRecord(NOW)))])
     request = asyncio.create_task(shown(api, NOW))

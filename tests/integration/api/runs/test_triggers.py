@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.api.runs import routes
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, create, problem
@@ -22,7 +22,7 @@ from tests.support.mentions import Mentions
 async def test_trigger_a_run_for_later(node: ApiNode, api: TestClient) -> None:
     await create(api)
     at = NOW + 3600 * SECOND
-    body = {"at": rfc3339(at), "type": "deploy", "description": "of 1.2", "env": {"V": "1.2"}}
+    body = {"at": format_rfc3339(at), "type": "deploy", "description": "of 1.2", "env": {"V": "1.2"}}
     async with api.post("/v1/jobs/job1", json=body) as response:
         assert response.status == 200
         group = (await response.json())["run"]["group"]
@@ -35,7 +35,7 @@ async def test_a_time_without_an_offset_is_in_the_zone_of_the_job(node: ApiNode,
     await create(api, timezone="Europe/Berlin")
     await api.post("/v1/jobs/job1/run", json={"at": "2027-07-01 09:00"})
     (held,) = node.mirror.triggers.values()
-    assert rfc3339(held.value.at) == "2027-07-01T07:00:00Z"
+    assert format_rfc3339(held.value.at) == "2027-07-01T07:00:00Z"
 
 
 async def test_warns_of_misspelt_fields(api: TestClient) -> None:
@@ -49,8 +49,10 @@ async def test_warns_of_misspelt_fields(api: TestClient) -> None:
 async def test_lists_waiting_triggers(api: TestClient, node: ApiNode) -> None:
     await create(api)
     await create(api, "job2")
-    await api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW + 60 * SECOND), "env": {"V": "1"}, "type": "deploy"})
-    await api.post("/v1/jobs/job2/run", json={"at": rfc3339(NOW + 30 * SECOND)})
+    await api.post(
+        "/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + 60 * SECOND), "env": {"V": "1"}, "type": "deploy"}
+    )
+    await api.post("/v1/jobs/job2/run", json={"at": format_rfc3339(NOW + 30 * SECOND)})
     async with api.get("/v1/triggers") as response:
         found = await response.json()
         assert response.headers["X-Total-Count"] == "2"
@@ -61,13 +63,13 @@ async def test_lists_waiting_triggers(api: TestClient, node: ApiNode) -> None:
         "job_name": "job1",
         "group": found[1]["group"],
         "run_id": str(found[1]["group"]),
-        "at": rfc3339(NOW + 60 * SECOND),
+        "at": format_rfc3339(NOW + 60 * SECOND),
         "trigger": "manual",
         "trigger_type": "deploy",
         "trigger_description": "",
         "trigger_data": None,
         "triggered_by": "api",
-        "triggered_at": rfc3339(NOW),
+        "triggered_at": format_rfc3339(NOW),
         "env": {"V": "1"},
     }
     await problem(await api.get("/v1/jobs/nobody/triggers"), 404)
@@ -86,7 +88,7 @@ async def decide(node: ApiNode, group: int, outcome: Execution) -> None:
 @pytest.mark.parametrize("cancelled", [True, False])
 async def test_cancel_a_trigger(api: TestClient, node: ApiNode, cancelled: bool) -> None:
     await create(api)
-    async with api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW + 60 * SECOND)}) as response:
+    async with api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + 60 * SECOND)}) as response:
         group = (await response.json())["run"]["group"]
     outcome = Execution("job1", group, 0, "", State.SKIPPED, Reason.CANCELLED)
     if not cancelled:
@@ -104,9 +106,9 @@ async def test_cancel_a_trigger(api: TestClient, node: ApiNode, cancelled: bool)
 async def test_cancel_a_trigger_without_a_leader(
     api: TestClient, node: ApiNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(routes, "CANCEL_WAIT", 0.05)
+    monkeypatch.setattr(routes, "CANCEL_TIMEOUT_SECONDS", 0.05)
     await create(api)
-    async with api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW + 60 * SECOND)}) as response:
+    async with api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW + 60 * SECOND)}) as response:
         group = (await response.json())["run"]["group"]
     async with api.delete(f"/v1/jobs/job1/triggers/{group}") as response:
         assert response.status == 202
@@ -120,7 +122,7 @@ async def test_cancel_a_trigger_without_a_leader(
     [
         ({"at": 5}, "at"),
         ({"at": "tomorrow"}, "at"),
-        ({"at": rfc3339(NOW - 61 * SECOND)}, "at"),
+        ({"at": format_rfc3339(NOW - 61 * SECOND)}, "at"),
         ({"type": "x" * 101}, "type"),
         ({"type": "a\0"}, "type"),
         ({"description": "x" * 1001}, "description"),
@@ -134,7 +136,7 @@ async def test_rejects_invalid_triggers(node: ApiNode, api: TestClient, body: An
 
 async def test_a_time_that_has_just_passed_means_now(node: ApiNode, api: TestClient) -> None:
     await create(api)
-    await api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW - 10 * SECOND)})
+    await api.post("/v1/jobs/job1/run", json={"at": format_rfc3339(NOW - 10 * SECOND)})
     assert node.mirror.triggers["job1", NOW].value.at == NOW
 
 
@@ -151,7 +153,7 @@ async def test_an_execution_shows_its_trigger(node: ApiNode, api: TestClient) ->
         "trigger_description": "d",
         "trigger_data": {"x": [1]},
         "triggered_by": "ann",
-        "triggered_at": rfc3339(NOW),
+        "triggered_at": format_rfc3339(NOW),
     }
 
 
@@ -172,7 +174,7 @@ async def test_trigger_checks_the_parameters(api: TestClient, node: ApiNode) -> 
 
 async def test_explain_mentions_waiting_triggers(api: TestClient) -> None:
     await create(api, schedule="@manually")
-    at = rfc3339(NOW + 60 * SECOND)
+    at = format_rfc3339(NOW + 60 * SECOND)
     await api.post("/v1/jobs/job1/run", json={"at": at})
     async with api.get(f"/v1/jobs/job1/explain?at={at}") as response:
         found = await response.json()

@@ -7,7 +7,7 @@ from gcloud.aio.auth import token
 
 from dkronpy.cluster.discovery import azure, digitalocean, gce, hetzner
 from dkronpy.cluster.discovery.lines import parse_line
-from dkronpy.cluster.discovery.search import provider_module
+from dkronpy.cluster.discovery.search import import_provider
 from tests.support.outside.cloud_api import cloud_api
 
 _OF_THE_MACHINE = ("AWS_", "ARM_", "AZURE_", "CLOUDSDK_", "ECS_", "GCLOUD_", "GOOGLE_", "HCLOUD_", "KUBERNETES_")
@@ -26,9 +26,9 @@ def api(monkeypatch, tmp_path):
         monkeypatch.setattr(token, "GCE_ENDPOINT_TOKEN", f"{api.url}/metadata/token")
         monkeypatch.setattr(token, "GCE_ENDPOINT_PROJECT", f"{api.url}/metadata/project")
         for module in (azure, digitalocean, gce, hetzner):
-            monkeypatch.setattr(module, "API", api.url)
-        monkeypatch.setattr(azure, "LOGIN", api.url)
-        monkeypatch.setattr(azure, "METADATA", f"{api.url}/metadata")
+            monkeypatch.setattr(module, "API_URL", api.url)
+        monkeypatch.setattr(azure, "LOGIN_URL", api.url)
+        monkeypatch.setattr(azure, "METADATA_URL", f"{api.url}/metadata")
         yield api
 
 
@@ -38,6 +38,6 @@ def find():
 
     async def find(line):
         lookup = parse_line(line)
-        return [f"{host}:{port}" if port else host for host, port in await provider_module(lookup).find(lookup)]
+        return [f"{host}:{port}" if port else host for host, port in await import_provider(lookup).find(lookup)]
 
     return find

@@ -14,12 +14,12 @@ SCENE = """
 import asyncio, json, sys
 from dkronpy.cluster.discovery import mdns
 from dkronpy.cluster.discovery.lines import parse_line
-from dkronpy.cluster.discovery.providers import Endpoint
+from dkronpy.cluster.discovery.providers import GossipEndpoint
 
 async def main():
     ours, theirs = (parse_line(f"provider=mdns service={name} timeout=1s") for name in (sys.argv[1], "_other._tcp"))
     servers = [(ours, "a.b", "127.0.0.1", 1), (ours, 128 * "n", "::1", 2), (theirs, "c", "127.0.0.1", 3)]
-    tasks = [asyncio.create_task(mdns.announce(lookup, name, Endpoint(*at))) for lookup, name, *at in servers]
+    tasks = [asyncio.create_task(mdns.announce(lookup, name, GossipEndpoint(*at))) for lookup, name, *at in servers]
     while len(both := await mdns.find(ours)) < 2:
         assert not any(task.done() and task.result() for task in tasks)
     while not (ipv4 := await mdns.find(parse_line(f"{ours} v6=false"))):

@@ -20,21 +20,21 @@ import pytest
 import uvloop
 
 from dkronpy.cluster.gossip import gossip as gossip_module
-from dkronpy.cluster.gossip.codec.framing import PushPull, Refusal, StreamReader, make_stream, read_packet
+from dkronpy.cluster.gossip.codec.framing import PushPull, StreamDecoder, StreamRefusal, make_stream, read_packet
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
     Alive,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     NodeState,
-    Ping,
     PushPullNode,
-    User,
+    UserMessage,
     encode_message,
     ip_bytes,
 )
 from dkronpy.cluster.gossip.context import GossipError, NameTakenError, SendPacket, UnreachableError
-from dkronpy.cluster.gossip.driver import Driver
-from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.cluster.gossip.driver import GossipDriver
+from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
 from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
 from dkronpy.cluster.gossip.profile import LOCAL
 from dkronpy.core.model.nodes.member import MemberStatus
@@ -67,7 +67,7 @@ async def settled(nodes: Sequence[OurNode], expected: set[str]) -> None:
     """Wait until all nodes see exactly these members alive."""
 
     async def agreed() -> bool:
-        return all({name for name, member in node.members().items() if member.alive} == expected for node in nodes)
+        return all({name for name, member in node.members().items() if member.is_alive} == expected for node in nodes)
 
     await eventually(agreed)
 
@@ -75,7 +75,7 @@ async def settled(nodes: Sequence[OurNode], expected: set[str]) -> None:
 async def test_nodes_talk_over_ipv6(tmp_path: Path) -> None:
     async with AsyncExitStack() as stack:
         nodes = [
-            await stack.enter_async_context(our_node(tmp_path, name, address=Address("::1", 0), profile=FAST))
+            await stack.enter_async_context(our_node(tmp_path, name, address=GossipAddress("::1", 0), profile=FAST))
             for name in ("n1", "n2")
         ]
         assert await nodes[0].gossip.join([nodes[1].address]) == 1
@@ -90,7 +90,7 @@ def test_datagrams_pass_between_ipv4_and_ipv6(tmp_path: Path, loop: Callable[[],
     async def talk() -> None:
         async with (
             our_node(tmp_path, "four", profile=FAST) as four,
-            our_node(tmp_path, "six", address=Address("::1", 0), profile=FAST) as six,
+            our_node(tmp_path, "six", address=GossipAddress("::1", 0), profile=FAST) as six,
         ):
             assert await four.gossip.join([six.address]) == 1
             await settled([four, six], {"four", "six"})
@@ -107,13 +107,13 @@ def test_datagrams_pass_between_ipv4_and_ipv6(tmp_path: Path, loop: Callable[[],
 @pytest.mark.parametrize(
     ("changes", "wrong"),
     [
-        ({"bind": Address("no-such-host.invalid", 0)}, "can't listen on no-such-host.invalid:0"),
-        ({"bind": Address("192.0.2.1", 0)}, "can't listen on 192.0.2.1:0"),
+        ({"bind": GossipAddress("no-such-host.invalid", 0)}, "can't listen on no-such-host.invalid:0"),
+        ({"bind": GossipAddress("192.0.2.1", 0)}, "can't listen on 192.0.2.1:0"),
         ({"tags": {"x": "y" * 600}}, "use fewer or shorter ones"),
     ],
 )
 async def test_a_start_that_fails_says_why(tmp_path: Path, changes: dict[str, Any], wrong: str) -> None:
-    settings: dict[str, Any] = {"bind": Address(HOST, 0), "advertise": Address(HOST, 0)} | changes
+    settings: dict[str, Any] = {"bind": GossipAddress(HOST, 0), "advertise": GossipAddress(HOST, 0)} | changes
     gossip = Gossip(GossipSettings(name="n1", directory=tmp_path, **settings), on_change=lambda: None)
     with pytest.raises(GossipError, match=wrong):
         await gossip.start()
@@ -133,11 +133,11 @@ async def test_names_are_resolved_again_at_each_attempt(tmp_path: Path, monkeypa
         ]
         asked: list[str] = []
 
-        async def resolve(host: str, port: int) -> list[Address]:
+        async def resolve(host: str, port: int) -> list[GossipAddress]:
             asked.append(host)
             if len(asked) == 1:
                 raise UnreachableError(f"{host} is unknown")
-            return [Address(HOST, 1 if len(asked) == 2 else second.address.port)]
+            return [GossipAddress(HOST, 1 if len(asked) == 2 else second.address.port)]
 
         monkeypatch.setattr(gossip_module, "resolve", resolve)
         while not await first.gossip.join([("moving.example", 8946)]):
@@ -164,7 +164,7 @@ async def test_large_states_are_exchanged(tmp_path: Path, compress: bool) -> Non
             PushPullNode(f"x{number}", ip_bytes("192.0.2.1"), 1, b"\xff\x80" + bytes(300), 1, NodeState.ALIVE, VSN)
             for number in range(300)
         ]
-        first.gossip._driver.do(lambda: first.gossip._serf.merge(PushPull(many, b"", False)))
+        first.gossip._driver.apply(lambda: first.gossip._serf.merge(PushPull(many, b"", False)))
         assert await second.gossip.join([first.address]) == 1
         assert len(second.members()) == 302
 
@@ -189,14 +189,14 @@ async def test_a_vanished_node_has_failed_and_a_leaving_one_has_left(tmp_path: P
 
 
 async def test_forgets_members_that_are_being_saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    saving, saved, save = threading.Event(), threading.Event(), GossipFiles.save
+    saving, saved, save = threading.Event(), threading.Event(), GossipFiles.save_members
 
-    def slow(files: GossipFiles, remembered: Remembered) -> None:
+    def slow(files: GossipFiles, remembered: SavedMembers) -> None:
         saving.set()
         saved.wait(30)
         save(files, remembered)
 
-    monkeypatch.setattr(GossipFiles, "save", slow)
+    monkeypatch.setattr(GossipFiles, "save_members", slow)
     async with our_node(tmp_path, "n1", profile=FAST) as first, our_node(tmp_path, "n2", profile=FAST) as second:
         assert await first.gossip.join([second.address]) == 1
         assert await asyncio.to_thread(saving.wait, 30)
@@ -209,15 +209,15 @@ async def test_forgets_members_that_are_being_saved(tmp_path: Path, monkeypatch:
 
 
 async def test_saves_members_again_after_a_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    failed, save = threading.Event(), GossipFiles.save
+    failed, save = threading.Event(), GossipFiles.save_members
 
-    def full_at_first(files: GossipFiles, remembered: Remembered) -> None:
+    def full_at_first(files: GossipFiles, remembered: SavedMembers) -> None:
         if not failed.is_set():
             failed.set()
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         save(files, remembered)
 
-    monkeypatch.setattr(GossipFiles, "save", full_at_first)
+    monkeypatch.setattr(GossipFiles, "save_members", full_at_first)
     async with our_node(tmp_path, "n1", profile=FAST) as node:
         assert await asyncio.to_thread(failed.wait, 30)
         node.gossip.set_tags({"new": "tag"})
@@ -245,7 +245,7 @@ async def test_a_restarted_node_joins_even_if_it_has_heard_of_others(
 ) -> None:
     monkeypatch.setattr(Gossip, "_has_peers", lambda _: True)
     async with our_node(tmp_path, "n2", profile=FAST) as second:
-        GossipFiles(tmp_path / "n1").save(Remembered({"n2": second.address}))
+        GossipFiles(tmp_path / "n1").save_members(SavedMembers({"n2": second.address}))
         async with our_node(tmp_path, "n1", profile=FAST) as first:
             await settled([first, second], {"n1", "n2"})
 
@@ -294,23 +294,23 @@ async def test_a_node_answers_while_its_process_is_busy(tmp_path: Path) -> None:
             source = ip_bytes(HOST), other.getsockname()[1]
             answered = 0
             for number in range(100):
-                other.sendto(encode_message(Ping(number, "n1", *source, "other")), node.address)
+                other.sendto(encode_message(GossipPing(number, "n1", *source, "other")), node.address)
                 time.sleep(0.06)  # noqa: ASYNC251  # this is the load
                 await asyncio.sleep(0)
                 with contextlib.suppress(BlockingIOError):
                     while True:
-                        answered += sum(isinstance(message, Ack) for message in read_packet(other.recv(65536)))
+                        answered += sum(isinstance(message, GossipAck) for message in read_packet(other.recv(65536)))
             assert answered > 90
 
 
-def _answer_pings(other: socket.socket, to: Address) -> bool:
+def _answer_pings(other: socket.socket, to: GossipAddress) -> bool:
     """Answer all waiting pings. Return whether there were any."""
     answered = False
     with contextlib.suppress(BlockingIOError):
         while True:
             for message in read_packet(other.recv(65536)):
-                if isinstance(message, Ping):
-                    other.sendto(encode_message(Ack(message.seq_no)), to)
+                if isinstance(message, GossipPing):
+                    other.sendto(encode_message(GossipAck(message.seq_no)), to)
                     answered = True
     return answered
 
@@ -324,8 +324,8 @@ async def test_the_newer_of_two_nodes_with_the_same_name_ends(tmp_path: Path) ->
         double = Gossip(
             GossipSettings(
                 name="n3",
-                bind=Address(HOST, 0),
-                advertise=Address(HOST, 0),
+                bind=GossipAddress(HOST, 0),
+                advertise=GossipAddress(HOST, 0),
                 directory=tmp_path / "double",
                 profile=FAST,
             ),
@@ -342,9 +342,9 @@ async def test_the_newer_of_two_nodes_with_the_same_name_ends(tmp_path: Path) ->
 
 async def test_a_node_without_udp_does_not_fail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pings over TCP get through."""
-    send = Driver._send
+    send = GossipDriver._send
 
-    def only_to_the_others(driver: Driver, effect: SendPacket) -> None:
+    def only_to_the_others(driver: GossipDriver, effect: SendPacket) -> None:
         if effect.to != nodes[1].address:
             send(driver, effect)
 
@@ -352,7 +352,7 @@ async def test_a_node_without_udp_does_not_fail(tmp_path: Path, monkeypatch: pyt
         nodes = [await stack.enter_async_context(our_node(tmp_path, f"n{number}", profile=FAST)) for number in range(2)]
         assert await nodes[0].gossip.join([nodes[1].address]) == 1
         await settled(nodes, {"n0", "n1"})
-        monkeypatch.setattr(Driver, "_send", only_to_the_others)
+        monkeypatch.setattr(GossipDriver, "_send", only_to_the_others)
         for _ in range(20):
             with measured() as machine:
                 await asyncio.sleep(3)
@@ -383,7 +383,9 @@ async def _unreachable(tmp_path: Path) -> None:
 
 
 async def test_exceptions_in_callbacks_end_the_node(tmp_path: Path) -> None:
-    settings = GossipSettings(name="n1", bind=Address(HOST, 0), advertise=Address(HOST, 0), directory=tmp_path)
+    settings = GossipSettings(
+        name="n1", bind=GossipAddress(HOST, 0), advertise=GossipAddress(HOST, 0), directory=tmp_path
+    )
     gossip = Gossip(settings, on_change=lambda: {}["x"])
     await gossip.start()
     with pytest.raises(ExceptionGroup) as caught:
@@ -422,13 +424,13 @@ async def _noise(tmp_path: Path) -> None:
                             node.running.result()
                         await _stream(node.address, data)
         for node in nodes:
-            result = await node.gossip.query("_serf_ping", ack=True, enough=lambda result: bool(result.acks))
+            result = await node.gossip.query("_serf_ping", ack=True, is_complete=lambda result: bool(result.acks))
             assert result.acks == [node.gossip._settings.name]
             assert not node.running.done()
         assert set(nodes[1].members()) == {"n1"}, "a peer without the key joined"
 
 
-async def _stream(address: Address, data: bytes) -> bytes:
+async def _stream(address: GossipAddress, data: bytes) -> bytes:
     reader, writer = await asyncio.open_connection(*address)
     try:
         writer.write(data)
@@ -444,12 +446,12 @@ async def _stream(address: Address, data: bytes) -> bytes:
 
 async def test_a_rejected_stream_gets_the_reason(tmp_path: Path) -> None:
     async with our_node(tmp_path, "n1", profile=FAST) as node:
-        answer = StreamReader().feed(await _stream(node.address, b"\x05"))
-        assert answer == Refusal(Mentions("kind 5"))
-        assert await _stream(node.address, make_stream(Ping(1, "another"))) == b""
-        assert await _stream(node.address, make_stream(Ping(1, "n1"))) != b""
-        assert await _stream(node.address, make_stream(User(b"\x03\x80"))) == b""
-        assert StreamReader().feed(await _stream(node.address, make_stream(Refusal("x")))) == Refusal(
+        answer = StreamDecoder().feed(await _stream(node.address, b"\x05"))
+        assert answer == StreamRefusal(Mentions("kind 5"))
+        assert await _stream(node.address, make_stream(GossipPing(1, "another"))) == b""
+        assert await _stream(node.address, make_stream(GossipPing(1, "n1"))) != b""
+        assert await _stream(node.address, make_stream(UserMessage(b"\x03\x80"))) == b""
+        assert StreamDecoder().feed(await _stream(node.address, make_stream(StreamRefusal("x")))) == StreamRefusal(
             "unexpected Refusal"
         )
 
@@ -457,8 +459,8 @@ async def test_a_rejected_stream_gets_the_reason(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("answer", "wrong"),
     [
-        (make_stream(Refusal("go away")), "rejected this node: go away"),
-        (make_stream(Ping(1)), "didn't answer with its state"),
+        (make_stream(StreamRefusal("go away")), "rejected this node: go away"),
+        (make_stream(GossipPing(1)), "didn't answer with its state"),
         (b"\x05", "kind 5"),
         (b"\x06", "disconnected within a message"),
         (b"", "disconnected without an answer"),
@@ -495,7 +497,7 @@ async def test_hundreds_of_nodes_can_connect_at_once(tmp_path: Path) -> None:
     async with our_node(tmp_path, "n1", profile=profile) as node:
         streams = [await asyncio.open_connection(*node.address) for _ in range(300)]
         for number, (_, writer) in enumerate(streams):
-            writer.write(make_stream(Ping(number, "n1")))
+            writer.write(make_stream(GossipPing(number, "n1")))
         answers = await asyncio.gather(*(reader.read() for reader, _ in streams))
         for _, writer in streams:
             writer.close()
@@ -509,7 +511,7 @@ async def test_silent_connections_are_limited_and_dropped(tmp_path: Path, monkey
         idle = [await asyncio.open_connection(*node.address) for _ in range(128)]
 
         async def refused() -> bool:
-            return await _stream(node.address, make_stream(Ping(1, "n1"))) == b""
+            return await _stream(node.address, make_stream(GossipPing(1, "n1"))) == b""
 
         async def served() -> bool:
             return not await refused()
@@ -528,7 +530,7 @@ async def test_a_starting_node_closes_connections_without_an_answer(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     """A server listens before its store is open. Others try again."""
-    here = Address(HOST, 0)
+    here = GossipAddress(HOST, 0)
     settings = GossipSettings(
         name="n1", bind=here, advertise=here, directory=tmp_path, tags={}, profile=LOCAL, key=None
     )
@@ -556,7 +558,9 @@ async def test_a_node_that_was_down_during_a_change_of_keys_is_named_and_comes_b
         for change, key in (("install_key", new), ("use_key", new), ("remove_key", old)):
             report = await getattr(first.gossip, change)(key)
             assert (report.complete, report.unreached) == (True, ["n2"])
-        await eventually(lambda: asyncio.to_thread(lambda: GossipFiles(tmp_path / "n1").keyring(new).removed))
+        await eventually(
+            lambda: asyncio.to_thread(lambda: GossipFiles(tmp_path / "n1").load_keyring(new).removed_digests)
+        )
 
     async with (  # without a restart, n1 would still have the removal in its queue of broadcasts
         our_node(tmp_path, "n1", address=first.address, tags=server, profile=FAST, key=new) as first,
@@ -565,7 +569,7 @@ async def test_a_node_that_was_down_during_a_change_of_keys_is_named_and_comes_b
         assert await second.gossip.join([first.address]) == 1
 
         async def only_the_removed_key_is_gone() -> bool:
-            return GossipFiles(tmp_path / "n2").keyring(new).keys == second.gossip.keys() == (new, spare)
+            return GossipFiles(tmp_path / "n2").load_keyring(new).keys == second.gossip.keys() == (new, spare)
 
         await eventually(only_the_removed_key_is_gone)
 
@@ -575,6 +579,6 @@ async def test_a_node_with_another_key_is_remembered_until_it_is_gone(tmp_path: 
     async with our_node(tmp_path, "n1", profile=FAST, key=key) as node:
         async with our_node(tmp_path, "n2", profile=FAST, key=b"n" * 16) as other:
             assert await node.gossip.join([other.address, (HOST, 1)]) == 0
-            assert node.gossip.with_other_key == {other.address}
-        await node.gossip.reach(other.address)
-        assert node.gossip.with_other_key == set()
+            assert node.gossip.key_mismatches == {other.address}
+        await node.gossip.try_join(other.address)
+        assert node.gossip.key_mismatches == set()

@@ -143,7 +143,7 @@ async def test_queries_and_events_reach_both_sides(tmp_path: Path) -> None:
         await eventually(filtered)
 
         await second.cli("event", "deploy", "v1")
-        ours[1].gossip.event("built", b"v2")
+        ours[1].gossip.send_event("built", b"v2")
 
         async def all_heard() -> bool:
             return all(sorted(node.events) == [("built", b"v2"), ("deploy", b"v1")] for node in ours)

@@ -11,8 +11,16 @@ from pathlib import Path
 import pytest
 
 from dkronpy.cluster.node.node import Node
-from dkronpy.core.model.nodes.limits import Limits
-from dkronpy.core.model.nodes.order import Attach, Ended, Kill, LeaseGrant, Order, Orders, ToLeader
+from dkronpy.core.model.nodes.limits import NodeLimits
+from dkronpy.core.model.nodes.messages import (
+    Attach,
+    Dispatch,
+    DispatchBatch,
+    ExecutionEnded,
+    KillExecution,
+    LeaseGrant,
+    ToLeader,
+)
 from dkronpy.core.model.runs.execution import State
 from tests.integration.cluster.node.test_node import received
 from tests.support.faults.hanging import own_mounts
@@ -22,7 +30,7 @@ pytestmark = pytest.mark.own_interpreter
 
 async def test_the_check_of_a_user_holds_up_no_other_order(tmp_path: Path) -> None:
     with own_mounts(tmp_path) as outside:
-        node = Node("n1", tmp_path / "spool", now=time.time_ns, monotonic=int, limits=lambda: Limits(users=("*",)))
+        node = Node("n1", tmp_path / "spool", now=time.time_ns, monotonic=int, limits=lambda: NodeLimits(users=("*",)))
         await node.open()
         running = asyncio.create_task(node.run())
         try:
@@ -31,14 +39,16 @@ async def test_the_check_of_a_user_holds_up_no_other_order(tmp_path: Path) -> No
             node.receive(LeaseGrant(0))
             outside.stop_groups()
             other, killed = (
-                Order("other", n, 1, "n1", "shell", {"command": "true", "su": "nobody:root"}) for n in (1, 2)
+                Dispatch("other", n, 1, "n1", "shell", {"command": "true", "su": "nobody:root"}) for n in (1, 2)
             )
-            node.receive(Orders(node.spool, (other, killed, Order("own", 1, 1, "n1", "shell", {"command": "true"}))))
-            assert [ended.key[0] for ended in await received(messages, Ended)] == ["own"]
-            node.receive(Kill(killed.key))
-            assert (await received(messages, Ended, 2))[1].state is State.KILLED
+            node.receive(
+                DispatchBatch(node.spool, (other, killed, Dispatch("own", 1, 1, "n1", "shell", {"command": "true"})))
+            )
+            assert [ended.key[0] for ended in await received(messages, ExecutionEnded)] == ["own"]
+            node.receive(KillExecution(killed.key))
+            assert (await received(messages, ExecutionEnded, 2))[1].state is State.KILLED
             outside.give_up()
-            assert (await received(messages, Ended, 3))[2].refused
+            assert (await received(messages, ExecutionEnded, 3))[2].refused
         finally:
             running.cancel()
             await asyncio.wait([running])

@@ -14,28 +14,28 @@ import msgspec
 import pytest
 
 from dkronpy.cluster.leader.connections import LocalSession, keep_local_session
-from dkronpy.cluster.leader.sessions import Session
+from dkronpy.cluster.leader.sessions import NodeSession
 from dkronpy.cluster.node import reporter
 from dkronpy.cluster.node.execution_report import ExecutionReport
-from dkronpy.cluster.node.node import Node, StaleEpoch
-from dkronpy.cluster.rpc.channel import MAX_FRAME, MAX_QUEUE
-from dkronpy.core.model.nodes.order import (
-    START_LEASE,
+from dkronpy.cluster.node.node import Node, StaleEpochError
+from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES, MAX_QUEUE_BYTES
+from dkronpy.core.model.nodes.messages import (
+    START_LEASE_NS,
     Attach,
-    Ended,
+    Dispatch,
+    DispatchBatch,
+    DispatchRejected,
+    ExecutionEnded,
     Inventory,
     LeaseGrant,
     LeaseRequest,
-    Order,
-    Orders,
     OutputPart,
     OutputStored,
-    Rejected,
     ResultsStored,
     ToLeader,
 )
-from dkronpy.core.model.runs.execution import RECALLED, State
-from dkronpy.core.options.options import Description
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, State
+from dkronpy.core.options.options import PluginDescription
 from tests.support.waiting import eventually
 
 
@@ -68,8 +68,8 @@ async def node(tmp_path: Path, clock: Clock) -> AsyncGenerator[Node]:
     os.kill(pid, signal.SIGKILL)
 
 
-def order(group: int) -> Order:
-    return Order("job", group, 1, "n1", "shell", {"command": "true"})
+def order(group: int) -> Dispatch:
+    return Dispatch("job", group, 1, "n1", "shell", {"command": "true"})
 
 
 async def received(messages: list[ToLeader], kind: type[ToLeader], count: int = 1) -> list[ToLeader]:
@@ -87,17 +87,19 @@ async def test_a_start_lease_counts_from_its_request(node: Node, clock: Clock) -
     await received(messages, LeaseRequest)
     asked = clock.now
     assert LeaseRequest(asked) in messages
-    node.receive(Orders(node.spool, (order(1),)))
-    (rejected,) = await received(messages, Rejected)
-    assert rejected == Rejected(order(1).key, "the start lease has expired", again=True)  # the node had no lease yet
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    (rejected,) = await received(messages, DispatchRejected)
+    assert rejected == DispatchRejected(
+        order(1).key, "the start lease has expired", again=True
+    )  # the node had no lease yet
 
-    clock.now += START_LEASE + 1  # the node hangs, with a lease and an order in its socket
+    clock.now += START_LEASE_NS + 1  # the node hangs, with a lease and an order in its socket
     node.receive(LeaseGrant(asked))
-    node.receive(Orders(node.spool, (order(1),)))
-    assert len(await received(messages, Rejected, 2)) == 2
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    assert len(await received(messages, DispatchRejected, 2)) == 2
 
     node.receive(LeaseGrant(clock.now))
-    node.receive(Orders(node.spool, (order(1),)))
+    node.receive(DispatchBatch(node.spool, (order(1),)))
     async with asyncio.timeout(30):
         while not any(getattr(message, "state", None) is State.SUCCESS for message in messages):  # noqa: ASYNC110
             await asyncio.sleep(0.01)
@@ -108,9 +110,9 @@ async def test_a_new_session_needs_a_new_lease(node: Node, clock: Clock) -> None
     node.receive(LeaseGrant(clock.now))
     messages: list[ToLeader] = []
     node.attach(Attach("second", 2, "s2"), messages.append, lambda: None)
-    node.receive(Orders(node.spool, (order(1),)))
-    await received(messages, Rejected)
-    with pytest.raises(StaleEpoch):
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    await received(messages, DispatchRejected)
+    with pytest.raises(StaleEpochError):
         node.attach(Attach("third", 1, "s1"), messages.append, lambda: None)
 
 
@@ -122,8 +124,8 @@ async def test_an_execution_whose_last_output_is_lost_is_acknowledged_once(
     node.receive(LeaseGrant(clock.now))
     monkeypatch.setattr(node._client, "read", lambda key, offset, limit: (offset, b"" if offset else b"0123456789"))
     key = order(1).key
-    node.receive(Orders(node.spool, (Order(*key, "shell", {"command": "head -c 20000 /dev/zero"}),)))
-    await received(messages, Ended)
+    node.receive(DispatchBatch(node.spool, (Dispatch(*key, "shell", {"command": "head -c 20000 /dev/zero"}),)))
+    await received(messages, ExecutionEnded)
     assert await received(messages, OutputPart) == [OutputPart(key, 0, b"0123456789")]
     node.receive(ResultsStored((key,)))
     assert key in node._executions
@@ -139,8 +141,8 @@ async def test_closing_sends_the_last_acknowledgements_while_others_are_under_wa
     running = asyncio.create_task(node.run())
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     node.receive(LeaseGrant(clock.now))
-    node.receive(Orders(node.spool, (order(1), order(2))))
-    await received(messages, Ended, 2)
+    node.receive(DispatchBatch(node.spool, (order(1), order(2))))
+    await received(messages, ExecutionEnded, 2)
     calls = node._client._own._calls
     os.kill(node._client.pid, signal.SIGSTOP)
     node.receive(ResultsStored((order(1).key,)))
@@ -170,7 +172,7 @@ class Sessions:
         self.tries += 1
         return connect(Attach("session", self.epoch, name))
 
-    def receive(self, session: Session, message: ToLeader) -> None:
+    def receive(self, session: NodeSession, message: ToLeader) -> None:
         pass
 
 
@@ -215,13 +217,13 @@ async def test_a_new_runner_ends_the_session(node: Node) -> None:
 
 async def test_new_executors_need_a_new_session(node: Node) -> None:
     """Its inventory describes them to the leader."""
-    count = Description("count", package="counting 1.0")
+    count = PluginDescription("count", package="counting 1.0")
     messages: list[ToLeader] = []
     over = asyncio.Event()
     node.attach(Attach("first", 1, "s1"), messages.append, over.set)
-    node.describe([])
+    node.set_executors([])
     assert not over.is_set()
-    node.describe([count])
+    node.set_executors([count])
     assert over.is_set()
     node.attach(Attach("second", 1, "s1"), messages.append, lambda: None)
     assert [message.executors for message in messages if isinstance(message, Inventory)] == [(), (count,)]
@@ -231,15 +233,15 @@ async def test_results_follow_as_the_history_takes_them(node: Node, monkeypatch:
     monkeypatch.setattr(reporter, "MAX_BACKLOG_BYTES_IN_FLIGHT", 100_000)
     keys = [order(group).key for group in range(500)]
     for key in keys:
-        ended = Ended(key, State.SUCCESS, 1, 2, 0, data="x" * 8000)
+        ended = ExecutionEnded(key, State.SUCCESS, 1, 2, 0, data="x" * 8000)
         node._executions[key] = ExecutionReport(started=1, ended=ended)
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     assert sum(len(msgspec.msgpack.encode(message)) for message in messages) < 200_000
     for message in messages:  # which grows meanwhile
-        if isinstance(message, Ended):
+        if isinstance(message, ExecutionEnded):
             node.receive(ResultsStored((message.key,)))
-    assert [message.key for message in messages if isinstance(message, Ended)] == keys
+    assert [message.key for message in messages if isinstance(message, ExecutionEnded)] == keys
 
 
 async def test_a_session_begins_with_small_messages_however_much_the_node_has(
@@ -249,16 +251,16 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
     monkeypatch.setattr(node._client, "read", lambda key, offset, limit: (offset, bytes(limit)))
     keys = [order(group).key for group in range(3000)]
     for key in keys[:2000]:
-        ended = Ended(key, State.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
+        ended = ExecutionEnded(key, State.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
         node._executions[key] = ExecutionReport(8000, started=1, ended=ended)
     for key in keys[2000:]:
         node._executions[key] = ExecutionReport(reporter.OUTPUT_PART_BYTES, started=1)
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     sizes = [len(msgspec.msgpack.encode(message)) for message in messages]
-    assert max(sizes) < MAX_FRAME // 4
-    assert sum(sizes) < MAX_QUEUE // 4
-    assert {message.key for message in messages if isinstance(message, Ended)} == set(keys[:2000])
+    assert max(sizes) < MAX_FRAME_BYTES // 4
+    assert sum(sizes) < MAX_QUEUE_BYTES // 4
+    assert {message.key for message in messages if isinstance(message, ExecutionEnded)} == set(keys[:2000])
     (inventory,) = (message for message in messages if isinstance(message, Inventory))
     assert {status.key for status in inventory.executions} == set(keys)
 
@@ -268,7 +270,7 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
             case OutputPart(key, offset, data):
                 stored[key] = offset + len(data)
                 node.receive(OutputStored(key, stored[key]))
-            case Ended(key) if message.tail:
+            case ExecutionEnded(key) if message.tail:
                 stored[key] = message.size
             case _:
                 pass
@@ -278,7 +280,7 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
 async def test_an_order_that_a_full_spool_rejects_names_the_disk(
     node: Node, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def reject(orders: list[Order]) -> dict[object, str]:
+    async def reject(orders: list[Dispatch]) -> dict[object, str]:
         return {each.key: "the spool /spool can't be written: No space left on device" for each in orders}
 
     monkeypatch.setattr(node._client, "start", reject)
@@ -286,25 +288,25 @@ async def test_an_order_that_a_full_spool_rejects_names_the_disk(
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     await received(messages, LeaseRequest)
     node.receive(LeaseGrant(clock.now))
-    node.receive(Orders(node.spool, (order(1),)))
-    (ended,) = await received(messages, Ended)
-    assert cast("Ended", ended).cause == "a disk on n1 is full"
-    assert cast("Ended", ended).declined
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    (ended,) = await received(messages, ExecutionEnded)
+    assert cast("ExecutionEnded", ended).cause == "a disk on n1 is full"
+    assert cast("ExecutionEnded", ended).was_declined
 
 
 async def test_an_order_that_has_run_before_gets_what_is_known_of_its_result(node: Node, clock: Clock) -> None:
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     node.receive(LeaseGrant(clock.now))
-    node.receive(Orders(node.spool, (order(1),)))
-    (first,) = await received(messages, Ended)
-    node.receive(Orders(node.spool, (order(1),)))
-    assert await received(messages, Ended, 2) == [first, first]
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    (first,) = await received(messages, ExecutionEnded)
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    assert await received(messages, ExecutionEnded, 2) == [first, first]
     node.receive(ResultsStored((order(1).key,)))
     await eventually(lambda: not node._reporter._acks)
-    node.receive(Orders(node.spool, (order(1),)))
-    again = cast("Ended", (await received(messages, Ended, 3))[2])
-    assert (again.state, again.error, again.declined) == (State.SUCCESS, RECALLED, False)
+    node.receive(DispatchBatch(node.spool, (order(1),)))
+    again = cast("ExecutionEnded", (await received(messages, ExecutionEnded, 3))[2])
+    assert (again.state, again.error, again.was_declined) == (State.SUCCESS, RECALLED_ERROR, False)
     node.receive(ResultsStored((order(1).key,)))
     assert not node._executions
 

@@ -12,7 +12,16 @@ import pytest
 from aiohttp import ClientError, web
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Welcome, answer, converse, greet
+from dkronpy.cluster.rpc.channel import (
+    NONCE_BYTES,
+    ChannelError,
+    ClientHello,
+    RpcChannel,
+    ServerHello,
+    client_handshake,
+    run_channel,
+    server_handshake,
+)
 from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
 
 OLD, NEW, OTHER = (os.urandom(16) for _ in range(3))
@@ -27,8 +36,8 @@ async def talk(client_keys: Sequence[bytes], server_keys: Sequence[bytes]) -> li
         socket = web.WebSocketResponse()
         await socket.prepare(request)
         try:
-            channel: Channel[str] = await answer(socket, "test", "server", lambda: server_keys, str)
-            await converse(channel, heard.put_nowait)
+            channel: RpcChannel[str] = await server_handshake(socket, "test", "server", lambda: server_keys, str)
+            await run_channel(channel, heard.put_nowait)
         except ChannelError:
             await socket.close()
         return socket
@@ -36,10 +45,10 @@ async def talk(client_keys: Sequence[bytes], server_keys: Sequence[bytes]) -> li
     app = web.Application()
     app.router.add_get("/", handle)
     async with TestClient(TestServer(app)) as client, client.ws_connect("/") as socket:
-        channel: Channel[str] = await greet(socket, "test", "client", lambda: client_keys, str)
+        channel: RpcChannel[str] = await client_handshake(socket, "test", "client", lambda: client_keys, str)
         assert (channel.peer, channel.encrypted) == ("server", client_keys != [])
         channel.send("hello")
-        talking = asyncio.create_task(converse(channel, lambda _: None))
+        talking = asyncio.create_task(run_channel(channel, lambda _: None))
         done, _ = await asyncio.wait(
             [talking, said := asyncio.create_task(heard.get())], timeout=30, return_when=asyncio.FIRST_COMPLETED
         )
@@ -77,45 +86,47 @@ async def test_rejects_a_greeting_with_an_unknown_key(client: Sequence[bytes], s
 @pytest.mark.parametrize("then", ["the client sends", "the server sends", "both are silent"])
 async def test_a_channel_ends_when_its_key_is_removed(monkeypatch: pytest.MonkeyPatch, then: str) -> None:
     """Only the server removes it."""
-    monkeypatch.setattr("dkronpy.cluster.rpc.channel.KEY_CHECK", 0.01 if then == "both are silent" else 3600)
+    monkeypatch.setattr(
+        "dkronpy.cluster.rpc.channel.KEY_CHECK_INTERVAL_SECONDS", 0.01 if then == "both are silent" else 3600
+    )
     keys, heard = [NEW, OLD], list[str]()
 
     async def serve(socket: web.WebSocketResponse) -> None:
-        channel: Channel[str] = await answer(socket, "test", "server", lambda: keys, str)
+        channel: RpcChannel[str] = await server_handshake(socket, "test", "server", lambda: keys, str)
         keys.remove(OLD)
         if then == "the server sends":
             channel.send("secret")
         with suppress(ChannelError):
-            await converse(channel, heard.append)
+            await run_channel(channel, heard.append)
 
     app = web.Application()
     app.router.add_get("/", websocket_handler(serve, max_msg_size=4096))
     async with asyncio.timeout(30), TestClient(TestServer(app)) as client, client.ws_connect("/") as socket:
-        channel: Channel[str] = await greet(socket, "test", "client", lambda: [OLD], str)
+        channel: RpcChannel[str] = await client_handshake(socket, "test", "client", lambda: [OLD], str)
         if then == "the client sends":
             channel.send("order")
         with pytest.raises(ChannelError, match="server hung up"):
-            await converse(channel, heard.append)
+            await run_channel(channel, heard.append)
     assert heard == []
 
 
-async def welcomed(oldest: int, newest: int) -> Welcome:
+async def welcomed(oldest: int, newest: int) -> ServerHello:
     """Return the server's answer to a client with these protocol versions."""
 
     async def handle(request: web.Request) -> web.WebSocketResponse:
         socket = web.WebSocketResponse()
         await socket.prepare(request)
         with suppress(ChannelError):
-            await answer(socket, "test", "server", list, str)
+            await server_handshake(socket, "test", "server", list, str)
         await socket.close()
         return socket
 
     app = web.Application()
     app.router.add_get("/", handle)
     async with TestClient(TestServer(app)) as client, client.ws_connect("/") as socket:
-        hello = Hello("test", oldest, newest, "client", os.urandom(NONCE_BYTES))
+        hello = ClientHello("test", oldest, newest, "client", os.urandom(NONCE_BYTES))
         await socket.send_bytes(msgspec.msgpack.encode(hello))
-        return msgspec.msgpack.decode(await socket.receive_bytes(timeout=30), type=Welcome)
+        return msgspec.msgpack.decode(await socket.receive_bytes(timeout=30), type=ServerHello)
 
 
 @pytest.mark.parametrize("newer", [0, 1])
@@ -133,8 +144,8 @@ async def test_releases_agree_on_the_newest_common_version(monkeypatch: pytest.M
 
 
 async def test_ignores_additional_fields_in_a_greeting() -> None:
-    hello = msgspec.msgpack.encode([*msgspec.structs.astuple(Hello("test", 1, 9, "n", b"x" * 32)), "news"])
-    assert msgspec.msgpack.decode(hello, type=Hello).newest == 9
+    hello = msgspec.msgpack.encode([*msgspec.structs.astuple(ClientHello("test", 1, 9, "n", b"x" * 32)), "news"])
+    assert msgspec.msgpack.decode(hello, type=ClientHello).newest == 9
 
 
 async def test_a_peer_that_disconnects_before_the_greeting_logs_no_error(caplog: pytest.LogCaptureFixture) -> None:

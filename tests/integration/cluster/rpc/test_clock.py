@@ -11,7 +11,7 @@ import pytest
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestServer
 
-from dkronpy.cluster.election.clocks import PATH, Clocks, compare, handler
+from dkronpy.cluster.election.clocks import PATH, PeerClocks, handler, monitor_clock_skew
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import SECOND
@@ -26,8 +26,8 @@ async def test_a_clock_behind_the_others_is_reported_once(
 ) -> None:
     ahead = {"n2": 5.0, "n3": 5.0}
     told: asyncio.Queue[float] = asyncio.Queue()
-    clocks = Clocks()
-    monkeypatch.setattr("dkronpy.cluster.election.clocks.INTERVAL", 0.05)
+    clocks = PeerClocks()
+    monkeypatch.setattr("dkronpy.cluster.election.clocks.COMPARISON_INTERVAL_SECONDS", 0.05)
     async with AsyncExitStack() as stack:
         members = [
             Member("n1", "127.0.0.1", 1, {}),
@@ -41,7 +41,7 @@ async def test_a_clock_behind_the_others_is_reported_once(
             members.append(Member(name, "127.0.0.1", 1, {"rpc_addr": f"{server.host}:{server.port}"}))
         session = await stack.enter_async_context(ClientSession())
         comparing = asyncio.create_task(
-            compare(Dialer(session), "n1", lambda: [KEY], lambda: members, clocks, told.put_nowait)
+            monitor_clock_skew(Dialer(session), "n1", lambda: [KEY], lambda: members, clocks, told.put_nowait)
         )
         async with asyncio.timeout(60):
             for _ in range(3):
@@ -67,7 +67,7 @@ async def test_ignores_the_clock_of_a_server_with_another_key() -> None:
     async with TestServer(app) as server, ClientSession() as session:
         member = Member("n2", "127.0.0.1", 1, {"rpc_addr": f"{server.host}:{server.port}"})
         comparing = asyncio.create_task(
-            compare(Dialer(session), "n1", lambda: [KEY], lambda: [member], Clocks(), told.put_nowait)
+            monitor_clock_skew(Dialer(session), "n1", lambda: [KEY], lambda: [member], PeerClocks(), told.put_nowait)
         )
         async with asyncio.timeout(60):
             assert await told.get() == 0

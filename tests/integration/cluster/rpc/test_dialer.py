@@ -23,5 +23,5 @@ async def test_keeps_connections_to_hundreds_of_nodes() -> None:
         dialer = Dialer(await stack.enter_async_context(open_session()))
         async with asyncio.timeout(30):
             for _ in range(150):
-                connection = dialer.connect(f"{server.host}:{server.port}", "/lane", longest=4096)
+                connection = dialer.connect(f"{server.host}:{server.port}", "/lane", max_frame_bytes=4096)
                 await stack.enter_async_context(connection)

@@ -31,7 +31,7 @@ async def node(left: asyncio.Event, path: str = leaving.PATH) -> AsyncGenerator[
 async def ask(server: TestServer, name: str, key: bytes) -> None:
     member = Member(name, server.host, 0, {"rpc_addr": f"{server.host}:{server.port}"})
     async with open_session() as session:
-        await leaving.ask(Dialer(session), "s1", lambda: [key], member)
+        await leaving.request_leave(Dialer(session), "s1", lambda: [key], member)
 
 
 async def test_a_node_leaves_on_request() -> None:

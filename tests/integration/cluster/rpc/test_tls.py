@@ -13,40 +13,40 @@ import pytest
 from aiohttp import ClientSession, web
 
 from dkronpy.agent.listening import listen
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, answer, greet
+from dkronpy.cluster.rpc.channel import ChannelError, RpcChannel, client_handshake, server_handshake
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import HELLO, Tls, build, load, websocket_handler
+from dkronpy.cluster.rpc.tls import HELLO_PATH, RpcTls, build_rpc_app, load_rpc_tls, websocket_handler
 from tests.support.certificates import Authority, make_certificates
 from tests.support.mentions import Mentions
 from tests.support.processes import HOST, free_port
 
 
-def tls_of(folder: Path, name: str = "server", *, authority: str = "ca", optional: bool = False) -> Tls:
-    return load(folder / f"{name}.pem", folder / f"{name}.key", folder / f"{authority}.pem", optional=optional)
+def tls_of(folder: Path, name: str = "server", *, authority: str = "ca", optional: bool = False) -> RpcTls:
+    return load_rpc_tls(folder / f"{name}.pem", folder / f"{name}.key", folder / f"{authority}.pem", optional=optional)
 
 
 @asynccontextmanager
-async def node(tls: Tls | None) -> AsyncGenerator[str]:
+async def node(tls: RpcTls | None) -> AsyncGenerator[str]:
     """Run a node that greets every client that gets through TLS, and yield its address."""
 
     async def serve(socket: web.WebSocketResponse) -> None:
         try:
-            await answer(socket, "test", "server", list, str)
+            await server_handshake(socket, "test", "server", list, str)
         except ChannelError:
             await socket.close()
 
-    app, port = build("server"), free_port()
+    app, port = build_rpc_app("server"), free_port()
     app.router.add_get("/lane", websocket_handler(serve))
     async with AsyncExitStack() as stack:
         await listen(stack, app, HOST, port, tls)
         yield f"{HOST}:{port}"
 
 
-async def greeted(address: str, tls: Tls | None, *, encrypted: bool = True) -> str:
+async def greeted(address: str, tls: RpcTls | None, *, encrypted: bool = True) -> str:
     async with AsyncExitStack() as stack:
         dialer = Dialer(await stack.enter_async_context(ClientSession()), tls)
-        socket = await stack.enter_async_context(dialer.connect(address, "/lane", longest=4096))
-        channel: Channel[str] = await greet(socket, "test", "client", list, str)
+        socket = await stack.enter_async_context(dialer.connect(address, "/lane", max_frame_bytes=4096))
+        channel: RpcChannel[str] = await client_handshake(socket, "test", "client", list, str)
         assert channel.encrypted is encrypted
         return channel.peer
 
@@ -91,12 +91,12 @@ async def test_a_client_without_a_certificate_only_sees_that_the_node_is_alive(t
     bare.check_hostname = False
     async with node(tls_of(tmp_path)) as address, ClientSession() as session:
         for scheme, context in (("http", True), ("https", bare)):
-            async with session.get(f"{scheme}://{address}{HELLO}", ssl=context) as response:
+            async with session.get(f"{scheme}://{address}{HELLO_PATH}", ssl=context) as response:
                 assert (response.status, await response.json()) == (200, {"alive": True})
             for path in ("/lane", "/nothing"):
                 async with session.get(f"{scheme}://{address}{path}", ssl=context) as response:
                     assert response.status == 403
-        async with session.get(f"https://{address}{HELLO}", ssl=tls_of(tmp_path, "client").connecting) as response:
+        async with session.get(f"https://{address}{HELLO_PATH}", ssl=tls_of(tmp_path, "client").connecting) as response:
             assert (await response.json())["node"] == "server"
 
 

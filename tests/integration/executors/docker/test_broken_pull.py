@@ -9,8 +9,8 @@ from aiohttp import web
 
 from dkronpy.executors import Failed
 from dkronpy.executors.docker import engine as engines
-from dkronpy.executors.docker.engine import Engine
-from dkronpy.executors.docker.images import provide
+from dkronpy.executors.docker.engine import EngineClient
+from dkronpy.executors.docker.images import ensure_image
 from dkronpy.executors.docker.options import DockerOptions, find_address
 
 
@@ -49,8 +49,8 @@ async def pull(tmp_path, monkeypatch):
 
     async def pull(*given):
         ways.extend(given)
-        async with Engine(find_address(f"unix://{tmp_path}/s", {})) as engine:
-            await provide(engine, DockerOptions(image="big", pull_policy="always"))
+        async with EngineClient(find_address(f"unix://{tmp_path}/s", {})) as engine:
+            await ensure_image(engine, DockerOptions(image="big", pull_policy="always"))
         assert not ways
 
     yield pull

@@ -10,8 +10,8 @@ import signal
 
 import pytest
 
-from dkronpy.executors.docker.engine import Engine
-from dkronpy.executors.docker.images import login
+from dkronpy.executors.docker.engine import EngineClient
+from dkronpy.executors.docker.images import build_auth_header
 from tests.support.executors.docker import IMAGE, REGISTRY, needs_docker
 
 pytestmark = needs_docker
@@ -114,19 +114,19 @@ async def test_the_login_that_dockers_client_has_kept(run, image, keep, place, k
 )
 async def test_a_login_only_goes_to_its_registry(keep, tmp_path, place, key, name, fits):
     keep(place, key)
-    assert bool(await login(name, "", "", {"DOCKER_CONFIG": str(tmp_path)})) == fits
+    assert bool(await build_auth_header(name, "", "", {"DOCKER_CONFIG": str(tmp_path)})) == fits
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
 async def test_a_pull_goes_on_after_the_engine_has_restarted(start, image, engine, monkeypatch, number):
-    asked, open_ = asyncio.Event(), Engine.open
+    asked, open_ = asyncio.Event(), EngineClient.open
 
     async def noted(self, method, path, *arguments, **options):
         if path == "/images/create":
             asyncio.get_running_loop().call_later(0.5, asked.set)
         return await open_(self, method, path, *arguments, **options)
 
-    monkeypatch.setattr(Engine, "open", noted)
+    monkeypatch.setattr(EngineClient, "open", noted)
     with engine.silent_registry():
         running = start(image=image, command="echo, hi", **LOGIN)
         await asked.wait()

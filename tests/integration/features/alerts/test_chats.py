@@ -13,9 +13,9 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from dkronpy.core.model.outage import Flapping
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.alerts.messages.shortening import SHORTENED
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.shortening import SHORTENED_NOTE
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from tests.conftest import sample
 from tests.support.features.notifying import DUE, NOW, SECOND, World, failed, notification
 from tests.support.outside.receiver import Received, Receiver, receiver
@@ -40,7 +40,7 @@ def world(server: Receiver, kind: str, public_url: str = SITE) -> World:
     return made
 
 
-async def sent(server: Receiver, here: World, *subjects: Subject) -> Any:
+async def sent(server: Receiver, here: World, *subjects: NotificationSubject) -> Any:
     await here.messenger.send("id", notification(*subjects or [failed("backup")]))
     return server.requests[-1].json
 
@@ -62,7 +62,7 @@ async def test_a_failure_has_its_cause_its_output_and_its_links(server: Receiver
         f"{SITE}/ui/#/jobs/backup",
     ):
         assert part in text
-    assert SHORTENED not in text
+    assert SHORTENED_NOTE not in text
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ async def test_an_error_names_the_service_and_no_secret(server: Receiver, kind: 
     here = world(server, kind)
     server.reply, server.status = None, 404
     for server.answer, quote in (("no_service", ": no_service"), ("no hook T0KEN-T0KEN", "")):
-        with pytest.raises(NotSent) as caught:
+        with pytest.raises(DeliveryError) as caught:
             await sent(server, here)
         address = server.url.removeprefix("http://")
         assert re.fullmatch(rf"{kind} at {address} .*404: [^:]*url[^:]*{re.escape(quote)}", str(caught.value).lower())
@@ -169,7 +169,7 @@ async def test_a_short_retry_after_is_awaited(
 
     here = world(server, "slack")
     server.reply = reply
-    error = (await here.messenger.attempt("id", notification(failed("backup")))).error
+    error = (await here.messenger.try_send("id", notification(failed("backup")))).error
     assert (len(server.requests), "answered 429" not in error) == (requests, arrives)
 
 
@@ -184,11 +184,11 @@ async def test_a_service_is_left_alone_for_as_long_as_it_asks(
     server.reply = lambda _: web.Response(status=status, text=answer, headers={"Retry-After": "65"})
     for later, requests in ((0, 1), (seconds - 1, 1), (seconds, 2)):
         here.now = NOW + later * SECOND
-        assert f"answered {status}" in (await here.messenger.attempt("id", letter)).error
+        assert f"answered {status}" in (await here.messenger.try_send("id", letter)).error
         assert len(server.requests) == requests
     server.reply = CHATS[kind]
     here.channel("ops", **{kind: f"{server.url}/hooks/repaired"})
-    assert (await here.messenger.attempt("id", letter)).error == ""
+    assert (await here.messenger.try_send("id", letter)).error == ""
 
 
 @pytest.mark.parametrize(
@@ -201,5 +201,5 @@ async def test_a_service_is_left_alone_for_as_long_as_it_asks(
 async def test_the_status_200_is_not_always_a_success(server: Receiver, kind: str, answer: str, error: str) -> None:
     here = world(server, kind)
     server.reply = lambda _: web.Response(text=answer)
-    with pytest.raises(NotSent, match=error):
+    with pytest.raises(DeliveryError, match=error):
         await sent(server, here)

@@ -13,9 +13,9 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.core.model.outage import Flapping, Occasion, Problem
+from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.features.alerts.messages.transports import jsm, opsgenie, pagerduty
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from tests.support.features.notifying import DUE, NOW, World, failed, notification
 from tests.support.outside.receiver import Received, Receiver, receiver
 from tests.support.outside.services import KEY, Pager, strictly
@@ -43,7 +43,7 @@ class OnCall:
         self.world.job("backup")
         self._numbers = count()
 
-    async def tell(self, *subjects: Subject) -> None:
+    async def tell(self, *subjects: NotificationSubject) -> None:
         number = next(self._numbers)
         await self.world.messenger.send(f"id-{number}", notification(*subjects, made=NOW + number))
 
@@ -52,7 +52,7 @@ class OnCall:
 def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Receiver]:
     """It stands in for every region."""
     with receiver() as running:
-        for regions in (pagerduty.REGIONS, opsgenie.REGIONS, jsm.REGIONS):
+        for regions in (pagerduty.REGION_URLS, opsgenie.REGION_URLS, jsm.REGION_URLS):
             for region, url in regions.items():
                 monkeypatch.setitem(regions, region, running.url + urlsplit(url).path)
         yield running
@@ -63,7 +63,7 @@ def ops(request: pytest.FixtureRequest, server: Receiver) -> OnCall:
     return OnCall(server, request.param)
 
 
-def on(occasion: Occasion, **fields: Any) -> Subject:
+def on(occasion: NotificationReason, **fields: Any) -> NotificationSubject:
     return replace(failed("backup", **fields), occasion=occasion, by="anna")
 
 
@@ -71,16 +71,16 @@ async def test_the_life_of_an_incident(ops: OnCall) -> None:
     pager = ops.pager
     assert ops.world.channels["ops"].keeps_incidents
     await ops.tell(failed("backup"))
-    await ops.tell(on(Occasion.REMINDER))
+    await ops.tell(on(NotificationReason.REMINDER))
     assert (pager.pages, pager.acknowledged) == ([BACKUP], set())
-    await ops.tell(on(Occasion.TAKEN))
+    await ops.tell(on(NotificationReason.TAKEN))
     assert (pager.pages, pager.acknowledged) == ([BACKUP], {BACKUP})
-    await ops.tell(on(Occasion.RETURNED))
+    await ops.tell(on(NotificationReason.RETURNED))
     assert (pager.pages, pager.acknowledged, [*pager.open]) == ([BACKUP] * 2, set(), [BACKUP])
     await ops.tell(failed("backup", ended=NOW, recovery_due=NOW))
     assert not pager.open
     await ops.tell(failed("backup"))
-    await ops.tell(on(Occasion.CLOSED, ended=NOW))
+    await ops.tell(on(NotificationReason.CLOSED, ended=NOW))
     assert (pager.pages, pager.open) == ([BACKUP] * 3, {})
 
 
@@ -105,13 +105,13 @@ async def test_new_trouble_pages_although_an_incident_is_open(ops: OnCall) -> No
 
 async def test_a_test_leaves_nothing_open_and_closes_nothing_else(ops: OnCall) -> None:
     await ops.tell(failed("test"))
-    await ops.tell(failed("test", problem=Problem.TEST, detail="This is a test."))
+    await ops.tell(failed("test", problem=OutageKind.TEST, detail="This is a test."))
     assert (len(ops.pager.pages), [*ops.pager.open]) == (2, ["job test"])
 
 
 @pytest.mark.parametrize("name", ["disk/n1", f"node/{'ü' * 600}"], ids=["short", "long"])
 async def test_an_alarm_has_a_key_that_the_service_takes(ops: OnCall, name: str) -> None:
-    fault = {"problem": Problem.FAULT, "detail": "😀" * 200}
+    fault = {"problem": OutageKind.FAULT, "detail": "😀" * 200}
     await ops.tell(failed(f"{name}a", **fault), failed(f"{name}b", **fault))
     await ops.tell(failed(f"{name}a", **fault, ended=NOW))
     assert (len(ops.pager.pages), len(ops.pager.open)) == (2, 1)
@@ -146,7 +146,7 @@ async def test_attempts_go_on_where_the_rate_limit_stopped_them(ops: OnCall) -> 
     errors, opened = [], []
     for _ in range(3):
         ops.server.requests.clear()
-        errors.append("answered 429" in (await ops.world.messenger.attempt("id", notification(*subjects))).error)
+        errors.append("answered 429" in (await ops.world.messenger.try_send("id", notification(*subjects))).error)
         opened.append(len(ops.pager.open))
     assert (errors, opened) == ([True, True, False], [40, 80, 100])
     assert "job job-99" in ops.pager.pages[:40]
@@ -154,11 +154,11 @@ async def test_attempts_go_on_where_the_rate_limit_stopped_them(ops: OnCall) -> 
 
 async def test_an_event_that_is_refused_holds_back_no_other_and_repeats_none(ops: OnCall) -> None:
     await ops.tell(failed("backup"))
-    await ops.tell(on(Occasion.TAKEN))
+    await ops.tell(on(NotificationReason.TAKEN))
     ops.server.reply = lambda request: web.Response(status=400) if "poison" in request.text else ops.service(request)
-    letter = notification(failed("poison"), on(Occasion.RETURNED), *map(failed, "abcdefghijk"), made=NOW + 9)
+    letter = notification(failed("poison"), on(NotificationReason.RETURNED), *map(failed, "abcdefghijk"), made=NOW + 9)
     for _ in range(2):
-        assert "answered 400" in (await ops.world.messenger.attempt("id", letter)).error
+        assert "answered 400" in (await ops.world.messenger.try_send("id", letter)).error
         assert (len(ops.pager.open), ops.pager.pages.count(BACKUP)) == (12, 2)
 
 
@@ -168,7 +168,7 @@ async def test_opsgenie_closes_an_alert_before_it_gets_the_next(server: Receiver
 
     ops = OnCall(server, "opsgenie")
     server.reply = slow
-    await ops.tell(on(Occasion.RETURNED))
+    await ops.tell(on(NotificationReason.RETURNED))
     assert [request.method for request in server.requests] == ["POST", "GET", "GET", "POST"]
     assert [*ops.pager.open] == [BACKUP]
 
@@ -176,7 +176,7 @@ async def test_opsgenie_closes_an_alert_before_it_gets_the_next(server: Receiver
 async def test_a_test_fails_if_the_accepted_request_makes_no_alert(server: Receiver) -> None:
     ops, outcome = OnCall(server, "jsm"), {"data": {"isSuccess": False, "status": "Ignored"}}
     server.reply = lambda request: web.json_response(outcome) if request.method == "GET" else ops.service(request)
-    error = (await ops.world.messenger.attempt("id", notification(failed("test", problem=Problem.TEST)))).error
+    error = (await ops.world.messenger.try_send("id", notification(failed("test", problem=OutageKind.TEST)))).error
     assert re.match(r"Jira Service Management .*no alert", error)
     assert error.endswith(": Ignored")
 
@@ -188,7 +188,7 @@ async def test_an_incident_says_whom_it_was_meant_for(ops: OnCall) -> None:
 
 async def test_an_error_has_no_key(ops: OnCall) -> None:
     ops.server.reply, ops.server.status, ops.server.answer = None, 401, f"{KEY} is not valid"
-    error = (await ops.world.messenger.attempt("id", notification(failed("backup")))).error
+    error = (await ops.world.messenger.try_send("id", notification(failed("backup")))).error
     assert re.search(r"401: [^:]*$", error), "the response is not quoted"
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.state.outbox import Outbox
 from tests.support.certificates import Authority, make_certificates
 from tests.support.features.notifying import World, failed, notification
@@ -31,7 +31,7 @@ def world(server: MailServer, **settings: object) -> World:
 
 
 async def why(sending) -> str:
-    with pytest.raises(NotSent) as caught:
+    with pytest.raises(DeliveryError) as caught:
         await sending
     return str(caught.value)
 
@@ -130,7 +130,7 @@ async def test_a_server_that_rejects_hangs_or_is_away(monkeypatch: pytest.Monkey
         assert "552 5.3.4 too large" in await why(here.messenger.send("id", notification(failed("backup"))))
         server.reject = ""
         server.hanging = True
-        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.CONFIRMATION", 0.2)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.CONFIRMATION_TIMEOUT_SECONDS", 0.2)
         assert "did not answer in time" in await why(here.messenger.send("id", notification(failed("backup"))))
         monkeypatch.undo()
         server.hanging = False
@@ -143,7 +143,7 @@ async def test_a_mail_server_may_take_minutes_to_confirm(monkeypatch: pytest.Mon
     with mail_server() as server:
         here, loop = world(server), asyncio.get_running_loop()
         server.unconfirmed = True
-        sending = asyncio.create_task(here.messenger.attempt("id", notification(failed("backup"))))
+        sending = asyncio.create_task(here.messenger.try_send("id", notification(failed("backup"))))
         while not (server.mails or sending.done()):
             await asyncio.wait([sending], timeout=0.01)
         clock = loop.time
@@ -158,16 +158,16 @@ async def test_what_is_rejected_for_good_is_not_tried_again() -> None:
     with mail_server() as server:
         here, about = world(server), notification(failed("backup"))
         server.reject_receiver = {"ops@example.com": "550 5.1.1 no such user", "bob@example.com": "450 later"}
-        first = await here.messenger.attempt("id", about)
+        first = await here.messenger.try_send("id", about)
         assert (first.rejected, first.error.endswith("bob@example.com: 450 later (and 1 more)")) == (False, True)
         server.reject_receiver = {}
-        second = await here.messenger.attempt("id", about)
+        second = await here.messenger.try_send("id", about)
         assert (second.rejected, second.error.endswith("ops@example.com: 550 5.1.1 no such user")) == (True, True)
         assert server.asked == ["ops@example.com", "bob@example.com", "bob@example.com"]
         for server.reject, final in (("550 5.7.1 spam", True), ("451 4.3.0 busy", False), ("530 log in", False)):
-            assert (await here.messenger.attempt("other", about)).rejected is final
+            assert (await here.messenger.try_send("other", about)).rejected is final
     outbox = Outbox({}, {"id": about}, {})
-    outbox.record(second, here.now)
+    outbox.record_delivery(second, here.now)
     assert (outbox.notifications["id"].ended, outbox.notifications["id"].rejected) == (second.at, True)
 
 
@@ -205,7 +205,7 @@ async def test_a_password_is_not_sent_unencrypted_to_another_machine(monkeypatch
     with mail_server(login=("dkron", "geheim")) as server:
         here = world(server, mail_username="dkron", mail_password="geheim")
         await here.messenger.send("1", notification(failed("backup")))
-        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.MailServer.local", False)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.MailServer.is_local", False)
         assert "the password was not sent" in await why(here.messenger.send("2", notification(failed("backup"))))
         here.channel("ops", mail={"to": "ops@example.com", "encryption": "none"})
         await here.messenger.send("3", notification(failed("backup")))

@@ -30,6 +30,6 @@ async def test_the_mail_server_of_the_settings_comes_first() -> None:
 async def test_without_a_mail_server_the_advice_is_a_channel() -> None:
     here = World()
     here.channel("ops", mail="ops@example.com")
-    said = (await here.messenger.attempt("id", TO_OWNER)).error
+    said = (await here.messenger.try_send("id", TO_OWNER)).error
     assert "dkron channel set NAME --mail ADDRESS --host HOST" in said
     assert "mail-host" not in said

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.options.processors import NOTIFIERS
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.plugins.packaged import learn
 from tests.support.features.notifying import World, failed, notification
 from tests.support.packages import install
@@ -54,7 +54,7 @@ async def sent(notifier: str, **options: str) -> str:
     await here.ran("backup")
     try:
         await here.messenger.send("id", notification(failed("backup")))
-    except NotSent as error:
+    except DeliveryError as error:
         return str(error)
     return ""
 

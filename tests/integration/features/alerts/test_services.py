@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from tests.support.features.notifying import World, failed, notification
 from tests.support.outside.receiver import Receiver, receiver
 
@@ -23,7 +23,7 @@ async def world(server: Receiver, scheme: str) -> World:
 
 
 async def why(here: World) -> str:
-    with pytest.raises(NotSent) as caught:
+    with pytest.raises(DeliveryError) as caught:
         await here.messenger.send("id", notification(failed("backup")))
     assert "3ccdd1134" not in str(caught.value)
     return str(caught.value)

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from dkronpy.features.alerts.messages import http
-from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.http import DeliveryError
 from tests.support.features.notifying import World, failed, notification
 from tests.support.outside.receiver import Receiver, receiver
 
@@ -21,7 +21,7 @@ async def world(server: Receiver, **hook: object) -> World:
 
 
 async def why(here: World) -> str:
-    with pytest.raises(NotSent) as caught:
+    with pytest.raises(DeliveryError) as caught:
         await here.messenger.send("0001-ops", notification(failed("backup")))
     message = str(caught.value)
     assert not any(secret in message for secret in ("geheim", "t0psecret", "Bearer", "abcdef"))
@@ -68,7 +68,7 @@ async def test_a_server_that_fails_hangs_and_recovers(monkeypatch: pytest.Monkey
         assert "redirects are not followed" in await why(here)
         assert all(request.path.startswith("/hook") for request in server.requests)
         server.status, server.hanging = 200, True
-        monkeypatch.setattr(http, "READ", 0.2)
+        monkeypatch.setattr(http, "READ_TIMEOUT_SECONDS", 0.2)
         assert "does not answer" in await why(here)
         server.hanging = False
         monkeypatch.undo()

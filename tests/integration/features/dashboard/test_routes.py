@@ -12,7 +12,7 @@ import pytest
 from aiohttp import ClientSession
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.config import FileToken, TokenScope
 from tests.support.agents.api_node import ApiNode, api_node
 
 HTML = {"Accept": "text/html,application/xhtml+xml"}
@@ -110,7 +110,7 @@ async def test_unknown_files_are_404(web: TestClient) -> None:
 
 
 async def test_the_dashboard_loads_without_a_token_but_its_data_does_not(node: ApiNode, web: TestClient) -> None:
-    token = Token(name="a", digest=hashlib.sha256(b"secret").digest(), scope=Scope.READ)
+    token = FileToken(name="a", digest=hashlib.sha256(b"secret").digest(), scope=TokenScope.READ)
     node.settings = node.settings.model_copy(update={"tokens": (token,)})
     for path in ("/ui/", "/ui", "/dashboard/"):
         assert (await web.get(path)).status == 200, path

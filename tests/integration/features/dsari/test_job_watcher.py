@@ -17,12 +17,12 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.features.dsari import job_watcher as module
-from dkronpy.features.dsari.config_files import read
+from dkronpy.features.dsari.config_files import read_config_files
 from dkronpy.features.dsari.job_watcher import JobWatcher
 from dkronpy.features.dsari.kinds import SOURCES
 from dkronpy.features.dsari.model import SourceReport, SourceState
-from dkronpy.features.dsari.sources import Sources
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.features.dsari.sources import DirectoryVersions
+from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode, api_node
 from tests.support.mentions import Mentions, each_mentions
@@ -37,8 +37,8 @@ TWO: dict[str, Any] = {
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "INTERVAL", 0.01)
-    monkeypatch.setattr(module, "RETRY", 0.01)
+    monkeypatch.setattr(module, "POLL_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(module, "RETRY_DELAY_SECONDS", 0.01)
 
 
 @pytest.fixture
@@ -109,7 +109,7 @@ async def test_jobs_follow_the_directory(node: ApiNode, tmp_path: Path) -> None:
         )
         write(path, {"jobs": {"b": {"command": "changed"}, "c": {"command": "c"}}})
         await eventually(lambda: held(node) == {"b": "changed", "c": "c"})
-        edits = await node.catalog.jobs.edits("b")
+        edits = await node.catalog.jobs.list_edits("b")
         assert [edit.by for edit in edits] == [f"directory {path} on n1"] * 2
 
 
@@ -150,7 +150,7 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
 async def test_a_briefly_missing_job_stays_enabled(
     node: ApiNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "RETRY", 600)
+    monkeypatch.setattr(module, "RETRY_DELAY_SECONDS", 600)
     path = tmp_path / "etc"
     write(path, TWO)
     one = directory(node, path)
@@ -231,19 +231,19 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
     async with running(one):
         await eventually(lambda: one.report.state is SourceState.APPLIED)
     record = node.mirror.table(SOURCES)[str(path)].value
-    merged = read(path)
+    merged = read_config_files(path)
     plain = hashlib.sha256(f"dsari.json\0{(path / 'dsari.json').stat().st_size}\0".encode())
     plain.update((path / "dsari.json").read_bytes())
     # Their digests of the same files, or of later ones, are neither the current one nor newer.
     assert plain.hexdigest() != merged.digest
-    assert record.newest > merged.newest + 100 * 365 * 86_400 * 10**9
+    assert record.newest > merged.modified_at + 100 * 365 * 86_400 * 10**9
     assert record.newest < 1 << 64  # what they can decode
 
 
 async def test_the_newest_release_decides_how_shared_files_are_read(node: ApiNode, tmp_path: Path) -> None:
     path = tmp_path / "etc"
     write(path, "jobs: {a: {command: release 1.10}}", "dsari.yaml")
-    sources, written = Sources(node.store, node.mirror, time.time_ns), read(path).newest
+    sources, written = DirectoryVersions(node.store, node.mirror, time.time_ns), read_config_files(path).modified_at
 
     async def older(changed: int) -> bool:
         """Claim as a server of the release before does, whose digests and times differ."""
@@ -456,7 +456,7 @@ async def test_an_unavailable_store_is_retried(tmp_path: Path, monkeypatch: pyte
     class Flaky(MemoryStore):
         async def commit(self, guards: Any, operations: Any) -> int:
             if next(failures, False):
-                raise Unavailable("away")
+                raise StoreUnavailableError("away")
             return await super().commit(guards, operations)
 
     async with api_node(tmp_path / "data", store=Flaky()) as node:
@@ -494,7 +494,7 @@ async def test_no_directory_content_stops_the_server(
     one = directory(node, path)
     async with running(one):
         with monkeypatch.context() as broken:
-            broken.setattr(module, "load", lambda path, **_: path.nothing)
+            broken.setattr(module, "load_job_directory", lambda path, **_: path.nothing)
             await eventually(lambda: one.report.state is SourceState.REFUSED)
         assert "has no attribute 'nothing'" in one.report.problems[0]
         one.reload()
@@ -519,14 +519,14 @@ async def test_servers_that_write_at_the_same_time_agree(node: ApiNode, tmp_path
     async with running(*servers):
         await eventually(lambda: all(one.report.state is SourceState.APPLIED for one in servers))
         assert len(node.mirror.jobs) == 30
-        assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {1}, (
+        assert {len(await node.catalog.jobs.list_edits(name)) for name in node.mirror.jobs} == {1}, (
             "each job should be written once"
         )
         before = {one: one.report.digest for one in servers}
         write(path, {"jobs": {"j0": {"command": "b"}}})
         await eventually(lambda: all(one.report.digest != before[one] for one in servers))
         await eventually(lambda: held(node) == {"j0": "b"})
-        assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {2}, (
+        assert {len(await node.catalog.jobs.list_edits(name)) for name in node.mirror.jobs} == {2}, (
             "each job should be disabled once"
         )
     assert [one.report.problems for one in servers] == [()] * 3

@@ -24,11 +24,11 @@ from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.features.dsari import trigger_watcher
 from dkronpy.features.dsari.kinds import FILE_MARKS
-from dkronpy.features.dsari.trigger_watcher import Claim, TriggerDirectory, TriggerWatcher, Waiting
+from dkronpy.features.dsari.trigger_watcher import ClaimedFile, TriggerDirectory, TriggerWatcher, UnclaimedFile
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writers.requests import Requests
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.requests import LeaderRequestWriter
 from dkronpy.storage.store.contract import Guard, Operation
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
@@ -58,18 +58,18 @@ class MortalClaims(TriggerDirectory):
         super().__init__(directory)
         self.fate = fate
 
-    def claim(self, file: Waiting, node: str, number: int) -> Claim | None:
+    def claim(self, file: UnclaimedFile, node: str, number: int) -> ClaimedFile | None:
         self.fate.before()
         found = super().claim(file, node, number)
         self.fate.afterwards()
         return found
 
-    def remove(self, claim: Claim) -> None:
+    def remove(self, claim: ClaimedFile) -> None:
         self.fate.before()
         super().remove(claim)
         self.fate.afterwards()
 
-    def set_aside(self, claim: Claim, error: str) -> str:
+    def set_aside(self, claim: ClaimedFile, error: str) -> str:
         self.fate.before()
         place = super().set_aside(claim, error)
         self.fate.afterwards()
@@ -106,14 +106,14 @@ class Cluster:
         self._stack.callback(following.cancel)
         await mirror.loaded.wait()
         if not mirror.jobs:
-            jobs = Jobs(store, mirror, time.time_ns)
+            jobs = JobRecordWriter(store, mirror, time.time_ns)
             for job in ("a", "b"):
                 await jobs.put(Job(job, 0, schedule="@manually"), by="test")
             parameters = (Parameter("N", ParameterType.INTEGER),)
             await jobs.put(Job("c", 0, schedule="@manually", parameters=parameters), by="test")
         store.fate = fate or Fate()
         claims = MortalClaims(self.directory, store.fate)
-        requests = Requests(store, mirror, time.time_ns)
+        requests = LeaderRequestWriter(store, mirror, time.time_ns)
         return TriggerWatcher(claims, name, store, mirror, requests, lambda: time.time_ns() + ahead)
 
     def write(self, job: str, content: Any = None, name: str = "trigger.json") -> None:
@@ -164,7 +164,7 @@ async def test_a_file_triggers_a_run(cluster: Cluster) -> None:
     )
     assert 4e9 < found["a"].asked - found["a"].at < 60e9, "the run is due at the time its file was written"
     assert found["b"].at == 4_102_444_800_000_000_000
-    assert found["b"].planned
+    assert found["b"].is_planned
     assert found["c"].env == {"N": "3"}
     assert cluster.left() == []
     await server.scan()
@@ -173,7 +173,7 @@ async def test_a_file_triggers_a_run(cluster: Cluster) -> None:
 
 async def test_a_job_is_found_by_its_name_in_dsari(cluster: Cluster) -> None:
     server = await cluster.server("n1")
-    jobs = Jobs(cluster.mirror._store, cluster.mirror, time.time_ns)
+    jobs = JobRecordWriter(cluster.mirror._store, cluster.mirror, time.time_ns)
     await jobs.put(Job("my-job", 0, schedule="@manually", hash_id="My Job"), by="test")
     await jobs.put(Job("other-job", 0, schedule="@manually"), by="test")
     for job in ("My Job", "my-job", "Other Job"):
@@ -270,7 +270,7 @@ async def test_a_server_can_crash_at_any_point(tmp_path: Path) -> None:
             for heir in ("n1", "n2"):
                 fate = Fate(last, after=after)
                 with pytest.MonkeyPatch.context() as patch:
-                    patch.setattr(trigger_watcher, "ORPHANED", 0)
+                    patch.setattr(trigger_watcher, "ORPHANED_CLAIM_AGE_NS", 0)
                     cluster = await story(tmp_path / f"{last}-{after}-{heir}", fate, heir)
                 assert fate.done >= last
                 asked = Counter(job for job, _ in cluster.asked)
@@ -294,14 +294,14 @@ async def test_claims_of_a_running_server_are_not_taken_over(cluster: Cluster) -
 
 
 async def test_two_servers_handle_one_claim_at_the_same_time(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(trigger_watcher, "ORPHANED", 0)
+    monkeypatch.setattr(trigger_watcher, "ORPHANED_CLAIM_AGE_NS", 0)
     dead = await cluster.server("n1", Fate(1, after=True))
     cluster.write("a")
     with pytest.raises(Died):
         await dead.scan()
     both, calls, read = threading.Barrier(2, timeout=60), count(1), TriggerDirectory.read
 
-    def together(claims: TriggerDirectory, claim: Claim) -> tuple[bytes, int] | None:
+    def together(claims: TriggerDirectory, claim: ClaimedFile) -> tuple[bytes, int] | None:
         found = read(claims, claim)
         if next(calls) <= 2:
             both.wait()
@@ -316,14 +316,14 @@ async def test_two_servers_handle_one_claim_at_the_same_time(cluster: Cluster, m
 
 async def test_servers_share_a_directory(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Even if each server considers the others stopped, and all of them handle the same claim."""
-    monkeypatch.setattr(trigger_watcher, "ORPHANED", 0)
+    monkeypatch.setattr(trigger_watcher, "ORPHANED_CLAIM_AGE_NS", 0)
     servers = [await cluster.server(f"n{index}") for index in range(4)]
-    jobs = Jobs(servers[-1].store, cluster.mirror, time.time_ns)
+    jobs = JobRecordWriter(servers[-1].store, cluster.mirror, time.time_ns)
     names = [f"j{index}" for index in range(30)]
     for name in names:
         await jobs.put(Job(name, 0, schedule="@manually"), by="test")
     for server in servers:
-        await server.mirror.reached(cluster.mirror.revision)
+        await server.mirror.wait_for_revision(cluster.mirror.revision)
     for name in names:
         cluster.write(name)
 
@@ -357,7 +357,7 @@ async def test_a_server_crashes_while_its_clock_is_a_year_ahead(cluster: Cluster
 
 async def test_claims_with_impossible_numbers(cluster: Cluster) -> None:
     server = await cluster.server("n1")
-    ahead = f".claim-{trigger_watcher.MAX_NUMBER:020d}-n1.json"
+    ahead = f".claim-{trigger_watcher.MAX_CLAIM_NUMBER:020d}-n1.json"
     for name in (ahead, ".claim-00000000000000000001-a%2fb.json", f".claim-{'9' * 20}-n1.json", ".claim-1-n1.json"):
         cluster.write("a", {}, name)
     cluster.write("b")
@@ -376,7 +376,7 @@ async def test_it_scans_regularly_and_when_woken(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     server = await cluster.server("n1")
-    monkeypatch.setattr(trigger_watcher, "INTERVAL", 60)
+    monkeypatch.setattr(trigger_watcher, "SCAN_INTERVAL_SECONDS", 60)
     looked = asyncio.Event()
     scan = TriggerDirectory.scan
 

@@ -20,28 +20,28 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from dkronpy.cluster.leader.connections import keep_session
-from dkronpy.cluster.leader.questions import OpenQuestions
-from dkronpy.cluster.leader.sessions import NodeClocks, Sessions
-from dkronpy.cluster.node import answering, leader_session
-from dkronpy.cluster.node.limits import refused_questions
+from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
+from dkronpy.cluster.leader.sessions import NodeClocks, NodeSessions
+from dkronpy.cluster.node import leader_session, migration_requests
+from dkronpy.cluster.node.limits import why_migration_forbidden
 from dkronpy.cluster.node.node import Node
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import AnswerPart, Inventory, QuestionPart
+from dkronpy.core.model.nodes.messages import Inventory, MigrationRequestPart, MigrationResponsePart
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.planner.step import Inbox
-from dkronpy.features.migration.cutover import asking
-from dkronpy.features.migration.cutover.asking import Asker
-from dkronpy.features.migration.model.move import (
+from dkronpy.features.migration.cutover import driver_client
+from dkronpy.features.migration.cutover.driver_client import DriverClient
+from dkronpy.features.migration.model.migration import (
     Counterpart,
-    Errand,
-    Findings,
+    CutoverResult,
+    DriverOperation,
+    DriverRequest,
+    DriverResponse,
+    MigratingJob,
     OldScheduler,
-    Question,
-    Subject,
-    Switched,
 )
 from tests.support.forked import ROOT
 from tests.support.mentions import Mentions
@@ -54,10 +54,10 @@ class Pair:
     """The node `n1`, and its leader's sessions."""
 
     def __init__(self, spool: Path) -> None:
-        self.limits = Limits()
+        self.limits = NodeLimits()
         self.clock = 0
         self.node = Node("n1", spool, now=time.time_ns, monotonic=lambda: self.clock, limits=lambda: self.limits)
-        self.sessions = Sessions(
+        self.sessions = NodeSessions(
             Epoch(1, "n1", 0),
             Inbox(),
             cast("Any", None),
@@ -67,17 +67,17 @@ class Pair:
             started=lambda _: None,
             secret=str,
         )
-        self._asker = Asker(self.sessions.questions, "n1")
+        self._asker = DriverClient(self.sessions.node_requests, "n1")
 
-    async def ask(self, errand: Errand, *subjects: Subject, node: str = "n1") -> Findings:
-        return await self._asker.ask(Question(errand, subjects, node))
+    async def ask(self, errand: DriverOperation, *subjects: MigratingJob, node: str = "n1") -> DriverResponse:
+        return await self._asker.send(DriverRequest(errand, subjects, node))
 
 
 @pytest.fixture
 async def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Pair]:
-    monkeypatch.setattr(answering, "MODULE", SCRIPTED)
-    monkeypatch.setattr("dkronpy.cluster.leader.connections.HEARTBEAT", None)
-    monkeypatch.setattr(leader_session, "HEARTBEAT", None)
+    monkeypatch.setattr(migration_requests, "WORKER_MODULE", SCRIPTED)
+    monkeypatch.setattr("dkronpy.cluster.leader.connections.HEARTBEAT_SECONDS", None)
+    monkeypatch.setattr(leader_session, "HEARTBEAT_SECONDS", None)
     (tmp_path / "spool").mkdir()
     made = Pair(tmp_path / "spool")
     async with AsyncExitStack() as stack:
@@ -96,8 +96,10 @@ async def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerato
         yield made
 
 
-def subject(job: str, does: object = 1, scheduler: OldScheduler = OldScheduler.CRON, place: object = "") -> Subject:
-    return Subject(Job(job), Counterpart(scheduler, str(does), str(place)), 100)
+def subject(
+    job: str, does: object = 1, scheduler: OldScheduler = OldScheduler.CRON, place: object = ""
+) -> MigratingJob:
+    return MigratingJob(Job(job), Counterpart(scheduler, str(does), str(place)), 100)
 
 
 def has_ended(pid_file: Path) -> bool:
@@ -109,7 +111,7 @@ def has_ended(pid_file: Path) -> bool:
 
 async def test_a_crash_of_a_driver_only_affects_its_jobs(pair: Pair, caplog: pytest.LogCaptureFixture) -> None:
     subjects = subject("a"), subject("b", "crash", OldScheduler.SYSTEMD), subject("c", 2, OldScheduler.KUBERNETES)
-    a, b, c, d = (await pair.ask(Errand.OBSERVE, *subjects, subject("d", 0))).observations
+    a, b, c, d = (await pair.ask(DriverOperation.OBSERVE, *subjects, subject("d", 0))).observations
     assert (a.node, [(run.started, run.node) for run in a.runs]) == ("n1", [(101, "n1")])
     assert b.problem == Mentions("systemd … RuntimeError('a bug') … n1")
     assert (c.node, len(c.runs)) == ("", 2)
@@ -120,21 +122,21 @@ async def test_a_crash_of_a_driver_only_affects_its_jobs(pair: Pair, caplog: pyt
 @pytest.mark.parametrize(
     ("errand", "result"),
     [
-        (Errand.CHECK_STOP, Switched("a")),
-        (Errand.CHECK_RESUME, Switched("a", absent=True)),
-        (Errand.STOP, Switched("a", cut=1)),
-        (Errand.RESUME, Switched("a", cut=2)),
+        (DriverOperation.CHECK_STOP, CutoverResult("a")),
+        (DriverOperation.CHECK_RESUME, CutoverResult("a", absent=True)),
+        (DriverOperation.STOP, CutoverResult("a", cut=1)),
+        (DriverOperation.RESUME, CutoverResult("a", cut=2)),
     ],
 )
-async def test_each_errand_reaches_the_driver(pair: Pair, errand: Errand, result: Switched) -> None:
-    assert await pair.ask(errand, subject("a"), node="") == Findings(switched=(result,))
+async def test_each_errand_reaches_the_driver(pair: Pair, errand: DriverOperation, result: CutoverResult) -> None:
+    assert await pair.ask(errand, subject("a"), node="") == DriverResponse(switched=(result,))
 
 
 async def test_large_questions_and_answers(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(asking, "LARGEST", 5 << 20)
+    monkeypatch.setattr(driver_client, "MAX_REQUEST_BYTES", 5 << 20)
     counterpart = Counterpart(OldScheduler.CRON, "3")
-    jobs = [Subject(Job(f"job-{number}", metadata={"a": "x" * 9000}), counterpart, 0) for number in range(1000)]
-    *small, large = (await pair.ask(Errand.OBSERVE, *jobs, subject("large", 10_000))).observations
+    jobs = [MigratingJob(Job(f"job-{number}", metadata={"a": "x" * 9000}), counterpart, 0) for number in range(1000)]
+    *small, large = (await pair.ask(DriverOperation.OBSERVE, *jobs, subject("large", 10_000))).observations
     assert [(len(each.runs), each.until) for each in small] == [(3, 10**18)] * 1000
     assert 5000 < len(large.runs) < 10_000
     assert large.until == large.runs[-1].started, "the next question gets the rest"
@@ -143,11 +145,13 @@ async def test_large_questions_and_answers(pair: Pair, monkeypatch: pytest.Monke
 async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, tmp_path: Path) -> None:
     observing, stopping, resuming = tmp_path / "observing", tmp_path / "stopping", tmp_path / "resuming"
     async with asyncio.TaskGroup() as group:
-        observation = group.create_task(pair.ask(Errand.OBSERVE, subject("a", "hang", place=observing)))
-        stop = group.create_task(pair.ask(Errand.STOP, subject("b", "hang", place=stopping)))
-        resumption = group.create_task(pair.ask(Errand.RESUME, subject("c", "hang", place=resuming)))
+        observation = group.create_task(pair.ask(DriverOperation.OBSERVE, subject("a", "hang", place=observing)))
+        stop = group.create_task(pair.ask(DriverOperation.STOP, subject("b", "hang", place=stopping)))
+        resumption = group.create_task(pair.ask(DriverOperation.RESUME, subject("c", "hang", place=resuming)))
         await eventually(lambda: observing.exists() and stopping.exists())
-        assert await pair.ask(Errand.CHECK_STOP, subject("d")) == Findings(switched=(Switched("d"),))
+        assert await pair.ask(DriverOperation.CHECK_STOP, subject("d")) == DriverResponse(
+            switched=(CutoverResult("d"),)
+        )
         assert not resuming.exists()
         pair.node.detach(pair.node.session)
     why = observation.result().observations[0].problem
@@ -159,18 +163,18 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
 
 async def test_nothing_changes_without_a_start_lease(pair: Pair) -> None:
     pair.clock = 10**12
-    (result,) = (await pair.ask(Errand.STOP, subject("a"))).switched
+    (result,) = (await pair.ask(DriverOperation.STOP, subject("a"))).switched
     assert result.waiting == Mentions("n1 … leader … not confirmed")
 
 
 async def test_the_time_limit(pair: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(answering, "ANSWERING", 0.1)
-    (result,) = (await pair.ask(Errand.STOP, subject("a", "hang", place=tmp_path / "pid"))).switched
+    monkeypatch.setattr(migration_requests, "MIGRATION_REQUEST_TIMEOUT_SECONDS", 0.1)
+    (result,) = (await pair.ask(DriverOperation.STOP, subject("a", "hang", place=tmp_path / "pid"))).switched
     assert result.waiting == Mentions("n1 … 0.1 s")
 
 
 async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
-    question = Question(Errand.STOP, (subject("a", "hang", place=tmp_path / "pid"),))
+    question = DriverRequest(DriverOperation.STOP, (subject("a", "hang", place=tmp_path / "pid"),))
     command, pipe = [sys.executable, "-m", SCRIPTED], subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, cwd=ROOT, start_new_session=True) as process:  # noqa: ASYNC220
         assert process.stdin is not None
@@ -182,35 +186,35 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
 
 
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:
-    pair.limits = Limits(executors=("http",))
-    why = (await pair.ask(Errand.OBSERVE, subject("a"), node="")).observations[0].problem
+    pair.limits = NodeLimits(executors=("http",))
+    why = (await pair.ask(DriverOperation.OBSERVE, subject("a"), node="")).observations[0].problem
     assert why == Mentions("n1 … allow-executors … shell … dkron compare --log … dkron take --by-hand")
-    for errand in (Errand.CHECK_STOP, Errand.CHECK_RESUME):
-        assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", refused=why),))
-    for errand in (Errand.STOP, Errand.RESUME):
-        assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", waiting=why),))
+    for errand in (DriverOperation.CHECK_STOP, DriverOperation.CHECK_RESUME):
+        assert await pair.ask(errand, subject("a")) == DriverResponse(switched=(CutoverResult("a", refused=why),))
+    for errand in (DriverOperation.STOP, DriverOperation.RESUME):
+        assert await pair.ask(errand, subject("a")) == DriverResponse(switched=(CutoverResult("a", waiting=why),))
 
 
 def test_which_limits_forbid_questions() -> None:
     own = pwd.getpwuid(os.geteuid()).pw_name
-    for limits in (Limits(), Limits(users=()), Limits(users=(own,), executors=("shell",))):
-        assert refused_questions(limits) == ""
-    assert refused_questions(Limits(users=("backup",))) == Mentions(f"allow-su … {own}")
+    for limits in (NodeLimits(), NodeLimits(users=()), NodeLimits(users=(own,), executors=("shell",))):
+        assert why_migration_forbidden(limits) == ""
+    assert why_migration_forbidden(NodeLimits(users=("backup",))) == Mentions(f"allow-su … {own}")
     for commands in ([], ["true"], ["* *"]):
-        assert refused_questions(Limits(commands=tuple(commands))).startswith("allow-commands")
+        assert why_migration_forbidden(NodeLimits(commands=tuple(commands))).startswith("allow-commands")
 
 
 async def test_nodes_that_are_away_or_too_old_get_no_message() -> None:
-    questions, sent = OpenQuestions(), list[QuestionPart]()
-    questions.begin(
+    questions, sent = PendingNodeRequests(), list[MigrationRequestPart]()
+    questions.on_session_start(
         "old", msgspec.msgpack.decode(msgspec.msgpack.encode(["inventory", "", []]), type=Inventory), sent.append
     )
-    ask = Asker(questions, "s1").ask
-    (check,) = (await ask(Question(Errand.CHECK_STOP, (subject("a"),), "old"))).switched
-    (stop,) = (await ask(Question(Errand.STOP, (subject("a"),), "old"))).switched
+    ask = DriverClient(questions, "s1").send
+    (check,) = (await ask(DriverRequest(DriverOperation.CHECK_STOP, (subject("a"),), "old"))).switched
+    (stop,) = (await ask(DriverRequest(DriverOperation.STOP, (subject("a"),), "old"))).switched
     assert check.refused == stop.waiting
     assert check.refused == Mentions("node old … upgrade")
-    (away,) = (await ask(Question(Errand.OBSERVE, (subject("a"),), "n2"))).observations
+    (away,) = (await ask(DriverRequest(DriverOperation.OBSERVE, (subject("a"),), "n2"))).observations
     assert away.node == "n2"
     assert away.problem == Mentions("n2 … not connected")
     assert sent == []
@@ -218,15 +222,19 @@ async def test_nodes_that_are_away_or_too_old_get_no_message() -> None:
 
 @pytest.mark.parametrize(("answer", "why"), [(b"{", "can't be read"), (b'{"switched":[{"job":"b"}]}', "other jobs")])
 async def test_a_wrong_answer(answer: bytes, why: str) -> None:
-    questions = OpenQuestions()
+    questions = PendingNodeRequests()
     inventory = Inventory("spool", (), takes_questions=True)
-    questions.begin("n1", inventory, lambda part: questions.receive("n1", AnswerPart(part.number, answer, last=True)))
-    (result,) = (await Asker(questions, "n1").ask(Question(Errand.STOP, (subject("a"),)))).switched
+    questions.on_session_start(
+        "n1", inventory, lambda part: questions.receive("n1", MigrationResponsePart(part.number, answer, last=True))
+    )
+    (result,) = (
+        await DriverClient(questions, "n1").send(DriverRequest(DriverOperation.STOP, (subject("a"),)))
+    ).switched
     assert why in result.waiting
 
 
 def test_an_agent_loads_no_driver() -> None:
     script = "import sys, dkronpy.agent.agent; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "dkronpy.features.migration.cutover.asking" in modules
+    assert "dkronpy.features.migration.cutover.driver_client" in modules
     assert "dkronpy.features.migration.sources.contract" not in modules  # which every driver imports

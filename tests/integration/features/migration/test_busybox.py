@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.values.units import MINUTE
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.driver import CronDriver
-from dkronpy.features.migration.sources.cron.files import own_name
+from dkronpy.features.migration.sources.cron.files import current_user_name
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 from dkronpy.features.migration.sources.cron.times import cron_fires
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
 from tests.support.migration.readings import command_of
@@ -61,7 +61,7 @@ def test_jobs_and_recorded_lines_do_what_crond_does(tmp_path: Path) -> None:
         subprocess.run(command_of(job).argv, env=command_of(job).env, check=True)
     (record := tmp_path / "record").write_text(RECORD)
     record.chmod(0o755)
-    wrapped = recorded(crontab(tmp_path / "recorded"), "", str(record))
+    wrapped = wrap_crontab(crontab(tmp_path / "recorded"), "", str(record))
     assert [note[:11] for note in wrapped.notes] == ["tab, line 7"]
     schedules, tabs, log = days(datetime.now(UTC)), tmp_path / "tabs", tmp_path / "log"
     lines = [f"{schedule} true {number};\n" for number, schedule in enumerate(schedules)]
@@ -90,24 +90,24 @@ def test_jobs_and_recorded_lines_do_what_crond_does(tmp_path: Path) -> None:
 
 def test_a_joined_line_is_taken_and_given_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     machine, text = CronMachine(tmp_path), "* * * * * dump \\\n  $(date +%F)"
-    file = machine.write(f"/etc/crontabs/{own_name()}", text)
+    file = machine.write(f"/etc/crontabs/{current_user_name()}", text)
     machine.write("/bin/crontab", f"#!/bin/sh\ncat >{file}\n").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
-    subjects = subjects_of(text, at("12:00:10"), "", own_name(), CronKind.BUSYBOX)
-    assert machine.driver.switch(subjects, active=False)[0].cut == at("12:00:20")
+    subjects = subjects_of(text, at("12:00:10"), "", current_user_name(), CronKind.BUSYBOX)
+    assert machine.driver.cut_over(subjects, active=False)[0].cut == at("12:00:20")
     assert file.read_text() == f"# dkronpy took job dump at 2026-11-02T12:00:20Z: {text}"
     machine.now = at("12:02:20")
-    assert machine.driver.switch(subjects, active=True)[0].cut == at("12:02:20")
+    assert machine.driver.cut_over(subjects, active=True)[0].cut == at("12:02:20")
     assert file.read_text() == f"# dkronpy had job dump from 2026-11-02T12:00:20Z to 2026-11-02T12:02:20Z\n{text}"
 
 
 def test_a_shadow_expects_runs_on_the_days_of_the_machines_crond(tmp_path: Path) -> None:
     machine, text = CronMachine(tmp_path), "0 3 */2 * * dump $(date +%F)\n"
-    machine.write(f"/etc/crontabs/{own_name()}", text)
+    machine.write(f"/etc/crontabs/{current_user_name()}", text)
     (tmp_path / "sbin").mkdir()
     (tmp_path / "sbin/crond").symlink_to("/bin/busybox")
-    run = f"cron.info crond[7]: USER {own_name()} pid  12 cmd dump $(date +%F)"
+    run = f"cron.info crond[7]: USER {current_user_name()} pid  12 cmd dump $(date +%F)"
     machine.write("/var/log/messages", f"Nov  2 02:00:00 box syslog.info started\nNov  2 03:00:00 box {run}\n")
     driver = CronDriver(tmp_path, lambda: at("2026-11-03T12:00:00"))
-    (seen,) = driver.observe(subjects_of(text, at("02:30:00"), "", own_name()))
+    (seen,) = driver.observe(subjects_of(text, at("02:30:00"), "", current_user_name()))
     assert (seen.problem, [run.started for run in seen.runs]) == ("", [at("03:00:00")])

@@ -12,18 +12,18 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.api.jobs.validation import checked_job
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.planner.timing.backlog import cut
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.planner.timing.backlog import split_by_definition
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.compare.assessing import Assessment, assess
-from dkronpy.features.migration.compare.folding import admit, fold, needed_since, resumes_at
-from dkronpy.features.migration.compare.terms import Terms, own_fires
-from dkronpy.features.migration.model import switching
+from dkronpy.features.migration.compare.assessment import Assessment, assess
+from dkronpy.features.migration.compare.merging import accept_observation, merge_observation, needed_since, resumes_at
+from dkronpy.features.migration.compare.rules import MatchRules, collect_own_fires
+from dkronpy.features.migration.model import cutover_rules
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import Move, Subject
-from dkronpy.features.migration.sources.cron.crontabs import GIVEN_BACK
+from dkronpy.features.migration.model.migration import MigratingJob, Migration
+from dkronpy.features.migration.sources.cron.crontabs import ROLLBACK_NOTE_PATTERN
 from dkronpy.features.migration.sources.cron.driver import CronDriver
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from tests.simulation.world import World
@@ -81,7 +81,7 @@ class Beside(World):
         super().__init__(1, faults=False, start=start // SECOND)
         self.duration = self.fail_rate = 0
         self.cron, self.driver = cron, CronDriver(cron.root, lambda: self.now)
-        self.moves: dict[str, Move] = {}
+        self.moves: dict[str, Migration] = {}
         self.records: dict[str, ComparisonRecord] = {}
         self.take_lead()
 
@@ -89,9 +89,9 @@ class Beside(World):
         for name, mapped in zip(names, read_crontabs([crontab]), strict=True):
             changes = PLANTED[name][1] if name in PLANTED else {}
             document = mapped.document | {"name": name, "timezone": ZONE, "shadow": True} | changes
-            self.put(checked_job(document, now=self.now))
+            self.put(validate_job(document, now=self.now))
             assert mapped.counterpart is not None
-            self.moves[name], self.records[name] = Move(mapped.counterpart, self.now), ComparisonRecord(self.now)
+            self.moves[name], self.records[name] = Migration(mapped.counterpart, self.now), ComparisonRecord(self.now)
 
     def go(self, end: int) -> None:
         """Let whole minutes pass on both sides, and look at cron's log once an hour."""
@@ -104,8 +104,8 @@ class Beside(World):
             if minute % HOUR == 40 * MINUTE:
                 self.look()
 
-    def _subjects(self, since: dict[str, int]) -> list[Subject]:
-        return [Subject(self.store.jobs[name], self.moves[name].counterpart, at) for name, at in since.items()]
+    def _subjects(self, since: dict[str, int]) -> list[MigratingJob]:
+        return [MigratingJob(self.store.jobs[name], self.moves[name].counterpart, at) for name, at in since.items()]
 
     def look(self) -> None:
         since = {name: needed_since(record) for name, record in self.records.items()}
@@ -113,45 +113,53 @@ class Beside(World):
         for seen in self.driver.observe(self._subjects(since)):
             assert not seen.problem
             seen, record = replace(seen, node="n1"), self.records[seen.job]
-            assert admit(record, seen, self.now, copied=False)
+            assert accept_observation(record, seen, self.now, from_file=False)
             revisions = [(edit.since, edit.job) for edit in self.store.edits[seen.job]]
-            for job, start, end in cut([(resumes_at(record, seen), seen.until)], revisions):
-                terms = Terms(job, self.moves[seen.job])
-                fold(record, terms, seen, own_fires(terms, [e for e in recent if e.job == job.name], start, end), end)
+            for job, start, end in split_by_definition([(resumes_at(record, seen), seen.until)], revisions):
+                terms = MatchRules(job, self.moves[seen.job])
+                merge_observation(
+                    record,
+                    terms,
+                    seen,
+                    collect_own_fires(terms, [e for e in recent if e.job == job.name], start, end),
+                    end,
+                )
 
     def assessed(self, name: str) -> Assessment:
         return assess(self.store.jobs[name], self.moves[name], self.records[name], HOUR, self.now)
 
     def switch(self, names: Sequence[str], *, active: bool, outage: int) -> None:
         """Switch jobs. The leader dies after the driver has switched half of them, and before it gets the answer."""
-        checked = self.driver.check(self._subjects(dict.fromkeys(names, self.now)), active=active)
+        checked = self.driver.check_cutover(self._subjects(dict.fromkeys(names, self.now)), active=active)
         assert [each for each in checked if each.waiting or each.refused or each.absent] == []
         for name in names:
-            self._write(switching.waiting_revision(self.store.jobs[name], self.now))
-        self.advance(switching.MARGIN, MINUTE)
-        since = {name: switching.waiting_since(self.store.jobs[name], self.store.states[name]) or 0 for name in names}
-        self.driver.switch(self._subjects(since)[::2], active=active)
+            self._write(cutover_rules.build_waiting_revision(self.store.jobs[name], self.now))
+        self.advance(cutover_rules.MAX_CLOCK_SKEW_NS, MINUTE)
+        since = {
+            name: cutover_rules.waiting_since(self.store.jobs[name], self.store.states[name]) or 0 for name in names
+        }
+        self.driver.cut_over(self._subjects(since)[::2], active=active)
         self.crash()
         self.go(self.now + outage)
         self.take_lead()
-        switched = self.driver.switch(self._subjects(since), active=active)
+        switched = self.driver.cut_over(self._subjects(since), active=active)
         self.advance(SECOND, MINUTE)
         for each in switched:
             assert each.cut, each
-            self._write(*switching.revisions(self.store.jobs[each.job], {"n1": each.cut}, self.now))
+            self._write(*cutover_rules.build_final_revisions(self.store.jobs[each.job], {"n1": each.cut}, self.now))
             self.moves[each.job] = replace(self.moves[each.job], cut=each.cut)
 
     def _write(self, *revisions: Job) -> None:
         name, edits = revisions[0].name, [Edit(job.since, job=job) for job in revisions]
         self.store.jobs[name] = revisions[-1]
         self.store.edits[name] += edits
-        self._watched(lambda board: board.inbox.edits.extend((name, edit) for edit in edits))
+        self._watched(lambda scheduler: scheduler.inbox.edits.extend((name, edit) for edit in edits))
 
     def note_runs(self) -> None:
         """Add the runs that the simulated node has started to the ledger."""
         with (self.cron.root / "ledger").open("a") as ledger:
             for key in self.nodes["n1"].starts:
-                ledger.write(f"{key[0].partition('_')[0]} {rfc3339(self.history[key].fire)}\n")
+                ledger.write(f"{key[0].partition('_')[0]} {format_rfc3339(self.history[key].fire)}\n")
 
 
 @pytest.mark.parametrize(
@@ -207,7 +215,7 @@ def test_a_crontab_moves_and_returns(tmp_path: Path, change: int, days_before: i
         world.go(noon + days_taken * day + 7 * HOUR)
         world.switch(agreeing, active=True, outage=3 * MINUTE)
         world.go(world.now + days_taken // 7 * (3 * day + 10 * HOUR) + 2 * HOUR)
-        restored = [GIVEN_BACK.sub("", text) for text in (file.read_text(), cron.listed())]
+        restored = [ROLLBACK_NOTE_PATTERN.sub("", text) for text in (file.read_text(), cron.listed())]
         assert restored == [table(system, "root "), table(own, "")]
 
     world.note_runs()

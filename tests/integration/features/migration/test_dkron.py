@@ -9,14 +9,21 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.job import Concurrency, Handover, Job
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.model.job import Concurrency, CutoverMarker, Job
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.importer.dump import from_documents
-from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, OldScheduler, Subject, Switched
-from dkronpy.features.migration.sources.dkron import switch
+from dkronpy.features.migration.importer.dump import dump_from_documents
+from dkronpy.features.migration.model.migration import (
+    Counterpart,
+    CutoverResult,
+    MigratingJob,
+    Observation,
+    OldRun,
+    OldScheduler,
+)
+from dkronpy.features.migration.sources.dkron import cutover
 from dkronpy.features.migration.sources.dkron.driver import DRIVER
-from dkronpy.features.migration.sources.dkron.importer import mapped
+from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from tests.support.mentions import Mentions, each_mentions
 from tests.support.migration.old_dkron import START, OldDkron
 from tests.support.outside.fake_api import Answer, problem, serving
@@ -28,27 +35,27 @@ BOTH_WAYS = pytest.mark.parametrize("active", [False, True], ids=["stop", "resum
 def old(monkeypatch: pytest.MonkeyPatch) -> Generator[OldDkron]:
     with serving() as server:
         dkron = OldDkron(server)
-        monkeypatch.setattr(switch, "sleep", dkron.sleep)
-        monkeypatch.setattr(switch, "time_ns", lambda: dkron.now)
+        monkeypatch.setattr(cutover, "sleep", dkron.sleep)
+        monkeypatch.setattr(cutover, "time_ns", lambda: dkron.now)
         yield dkron
 
 
-def subject(old: OldDkron, name: str = "a", since: int | None = None) -> Subject:
+def subject(old: OldDkron, name: str = "a", since: int | None = None) -> MigratingJob:
     """Return a job whose fires wait from now on."""
     there = old.jobs.get(name, {})
     concurrency = Concurrency(there.get("concurrency", "allow"))
     job = Job(
-        name=name, schedule=there.get("schedule", "@daily"), concurrency=concurrency, handover=Handover(open=True)
+        name=name, schedule=there.get("schedule", "@daily"), concurrency=concurrency, handover=CutoverMarker(open=True)
     )
-    return Subject(job, Counterpart(OldScheduler.DKRON, name, old.server.url), old.now if since is None else since)
+    return MigratingJob(job, Counterpart(OldScheduler.DKRON, name, old.server.url), old.now if since is None else since)
 
 
-def ask(waiting: Subject, *, active: bool) -> Switched:
-    (switched,) = DRIVER.switch([waiting], active=active)
+def ask(waiting: MigratingJob, *, active: bool) -> CutoverResult:
+    (switched,) = DRIVER.cut_over([waiting], active=active)
     return switched
 
 
-def cut_of(old: OldDkron, waiting: Subject, *, active: bool) -> int:
+def cut_of(old: OldDkron, waiting: MigratingJob, *, active: bool) -> int:
     """Ask every second until the switch is done."""
     for _ in range(100):
         switched = ask(waiting, active=active)
@@ -59,7 +66,7 @@ def cut_of(old: OldDkron, waiting: Subject, *, active: bool) -> int:
     raise AssertionError(switched)
 
 
-def runs_of_both(old: OldDkron, waiting: Subject, cut: int, period: int = 1, *, active: bool) -> list[int]:
+def runs_of_both(old: OldDkron, waiting: MigratingJob, cut: int, period: int = 1, *, active: bool) -> list[int]:
     """Return the fires that both sides run around the cut, in seconds."""
     old.sleep(5 * period)
     fires = range(START, old.now - old.behind, period * SECOND)
@@ -144,10 +151,10 @@ def test_a_switch_waits_for_the_right_half_of_a_long_interval(old: OldDkron, act
     old.sleep(2400)
     old.add("a", 3600, every=True, disabled=active)
     old.sleep(3700)
-    (checked,) = DRIVER.check([subject(old)], active=active)
-    assert f"waiting until {rfc3339(START + 7200 * SECOND)}" in checked.waiting
+    (checked,) = DRIVER.check_cutover([subject(old)], active=active)
+    assert f"waiting until {format_rfc3339(START + 7200 * SECOND)}" in checked.waiting
     old.sleep(1100)
-    assert DRIVER.check([subject(old)], active=active) == [Switched("a")]
+    assert DRIVER.check_cutover([subject(old)], active=active) == [CutoverResult("a")]
 
 
 def test_every_is_taken_again_only_after_the_run_that_dkron_owes(old: OldDkron) -> None:
@@ -177,7 +184,9 @@ def test_a_stop_waits_for_a_dependent_that_must_not_overlap(old: OldDkron) -> No
     waiting = subject(old)
     assert ask(waiting, active=False).waiting == Mentions("of b … in flight")
     old.sleep(10)
-    assert each_mentions([result.waiting for result in DRIVER.check([waiting], active=False)], "of b … in flight")
+    assert each_mentions(
+        [result.waiting for result in DRIVER.check_cutover([waiting], active=False)], "of b … in flight"
+    )
     assert cut_of(old, waiting, active=False) == waiting.since
 
 
@@ -197,9 +206,9 @@ def test_only_the_switch_and_its_time_are_written(old: OldDkron) -> None:
     old.add("a", 60, owner="ops", metadata={"team": "db"}, newer_field=[1])
     before = {**old.jobs["a"], "last_success": None}
     cut_of(old, subject(old), active=False)
-    metadata = {"team": "db", "dkronpy_switched": rfc3339(START + SECOND)}
+    metadata = {"team": "db", "dkronpy_switched": format_rfc3339(START + SECOND)}
     assert old.jobs["a"] == {**before, "disabled": True, "metadata": metadata}
-    (imported,) = mapped(from_documents(old.jobs["a"]), now=old.now)
+    (imported,) = convert_dump(dump_from_documents(old.jobs["a"]), now=old.now)
     assert imported.document["metadata"] == {"team": "db"}
 
 
@@ -216,13 +225,13 @@ def test_says_why_jobs_cannot_be_switched(old: OldDkron) -> None:
     old.add("a")
     old.add("b", parent_job="a")
     subjects = [subject(old, name) for name in ("gone", "b", "a")]
-    subjects.append(Subject(Job(name="filed"), Counterpart(OldScheduler.DKRON, "filed"), 0))
-    gone, dependent, fine, filed = DRIVER.check(subjects, active=False)
-    assert (gone, fine) == (Switched("gone", absent=True), Switched("a"))
+    subjects.append(MigratingJob(Job(name="filed"), Counterpart(OldScheduler.DKRON, "filed"), 0))
+    gone, dependent, fine, filed = DRIVER.check_cutover(subjects, active=False)
+    assert (gone, fine) == (CutoverResult("gone", absent=True), CutoverResult("a"))
     assert "runs after other jobs" in dependent.refused
     assert "dkron take --by-hand" in filed.refused
     old.server.on("GET", "/v1/pause", {"paused": True})
-    assert "is paused" in DRIVER.check([subject(old)], active=False)[0].refused
+    assert "is paused" in DRIVER.check_cutover([subject(old)], active=False)[0].refused
     assert not old.server.seen("POST")
 
 
@@ -248,7 +257,7 @@ def test_a_token_only_goes_to_its_url(old: OldDkron, monkeypatch: pytest.MonkeyP
     assert DRIVER.observe([subject(old)])[0].problem.startswith("DKRON_SOURCE_TOKENS: write URL=TOKEN")
     monkeypatch.delenv("DKRON_SOURCE_TOKENS")
     old.server.on("GET", "/v1/jobs", problem(401, "no token"))
-    assert f"set DKRON_SOURCE_TOKENS={url}=TOKEN" in DRIVER.check([subject(old)], active=True)[0].refused
+    assert f"set DKRON_SOURCE_TOKENS={url}=TOKEN" in DRIVER.check_cutover([subject(old)], active=True)[0].refused
 
 
 # ---- Observing.
@@ -277,14 +286,17 @@ def test_observes_a_run_in_flight(old: OldDkron) -> None:
 
 
 def execution(second: int, **fields: Any) -> dict[str, Any]:
-    times = {"started_at": rfc3339(START + second * SECOND), "finished_at": rfc3339(START + (second + 1) * SECOND)}
+    times = {
+        "started_at": format_rfc3339(START + second * SECOND),
+        "finished_at": format_rfc3339(START + (second + 1) * SECOND),
+    }
     return {"job_name": "a", "group": START, "attempt": 1, "node_name": "n1", **times, **fields}
 
 
 def read(document: object, **fields: Any) -> tuple[OldRun, ...]:
     job = Job(name="a", executor="shell", **fields)
-    subjects = [Subject(job, Counterpart(OldScheduler.DKRON, name), START) for name in ("a", "unsaved")]
-    (seen,) = DRIVER.read(json.dumps(document).encode(), subjects, "UTC")
+    subjects = [MigratingJob(job, Counterpart(OldScheduler.DKRON, name), START) for name in ("a", "unsaved")]
+    (seen,) = DRIVER.read_log(json.dumps(document).encode(), subjects, "UTC")
     return seen.runs
 
 
@@ -308,7 +320,7 @@ def test_reads_the_output_of_executions_without_ids(output: str) -> None:
 
 
 def test_reads_only_the_fires_that_dkronpy_has_run() -> None:
-    fire = rfc3339(START)
+    fire = format_rfc3339(START)
     saved = [
         execution(1, state="failed", trigger="schedule", fire_time=fire, exit_code=7, output=""),
         execution(2, state="success", trigger="manual", group=START + 1),
@@ -320,4 +332,4 @@ def test_reads_only_the_fires_that_dkronpy_has_run() -> None:
 @pytest.mark.parametrize("data", [b"", b"cron[1]: x", b"[1]", b'[{"name": "a"}]', b'{"a": [{"job_name": "a"}]}'])
 def test_says_what_a_file_should_be(data: bytes) -> None:
     with pytest.raises(ValueError, match="GET /v1/jobs/JOB/executions"):
-        DRIVER.read(data, [Subject(Job(name="a"), Counterpart(OldScheduler.DKRON, "a"), 0)], "UTC")
+        DRIVER.read_log(data, [MigratingJob(Job(name="a"), Counterpart(OldScheduler.DKRON, "a"), 0)], "UTC")

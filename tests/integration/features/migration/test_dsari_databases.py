@@ -17,7 +17,7 @@ import pytest
 from pymongo import MongoClient
 
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.sources.dsari.runs import COLUMNS, DsariRun, Runs, read_rows
+from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRun, DsariRunIndex, read_rows
 from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.migration.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared
@@ -32,8 +32,8 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> DsariHome:
 
 
 def runs_in(dsn: str, timezone: str = "") -> dict[str, list[DsariRun]]:
-    with Runs(read_rows(dsn, "runs", COLUMNS, timezone)) as runs:
-        return {job: list(runs.of(job)) for job in runs.jobs}
+    with DsariRunIndex(read_rows(dsn, "runs", RUN_COLUMNS, timezone)) as runs:
+        return {job: list(runs.for_job(job)) for job in runs.jobs}
 
 
 def local(row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -83,7 +83,7 @@ def mysql(rows: Rows) -> tuple[str, str]:
                 "tinyint unsigned NOT NULL, trigger_type varchar(127) NOT NULL, trigger_data text NOT NULL, "
                 "run_data text NOT NULL)"
             )
-            places = ", ".join(["%s"] * len(COLUMNS))
+            places = ", ".join(["%s"] * len(RUN_COLUMNS))
             await cursor.executemany(f"INSERT INTO {base}.runs VALUES ({places})", list(map(local, rows)))
         await connection.ensure_closed()
 
@@ -119,7 +119,7 @@ def test_reads_mongodb(home: DsariHome) -> None:
     (found,) = runs_in(dsn)[run["job_name"]]
     assert (found.id, found.exit_code, found.trigger_type) == (run_id, run["exit_code"], "file")
     for seconds, count in ((-1, 1), (1, 0)):
-        assert len([*read_rows(dsn, "runs", COLUMNS, ended_after=found.finished + seconds * SECOND)]) == count
+        assert len([*read_rows(dsn, "runs", RUN_COLUMNS, ended_after=found.finished + seconds * SECOND)]) == count
     assert json.loads(found.trigger_data) == run["trigger_data"]
     for ns, time in zip((found.fire, found.started, found.finished), times.values(), strict=True):
         assert datetime.fromtimestamp(ns // 10**6 / 1000, UTC) == time.replace(

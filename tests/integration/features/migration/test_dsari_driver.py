@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun, Subject
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, MigratingJob, OldRun
 from dkronpy.features.migration.sources.dsari import driver
 from dkronpy.features.migration.sources.dsari.driver import DRIVER
 from dkronpy.features.migration.sources.dsari.importer import read_dsari
@@ -28,11 +28,11 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DsariHome:
     return home
 
 
-def subjects_of(home: DsariHome) -> dict[str, Subject]:
+def subjects_of(home: DsariHome) -> dict[str, MigratingJob]:
     """Return them by their names in dsari."""
     imported = read_dsari(home.etc, {}).jobs
     return {
-        job.counterpart.name: Subject(parse_job(job.document), job.counterpart, 1)
+        job.counterpart.name: MigratingJob(parse_job(job.document), job.counterpart, 1)
         for job in imported
         if job.counterpart
     }
@@ -53,7 +53,7 @@ def test_observes_the_scheduled_runs(home: DsariHome) -> None:
         assert run.fire == pytest.approx(fire * SECOND, abs=1000)
         assert (run.output is not None) == any((home.var / "runs" / job / run_id).glob("output.txt*"))
         if outputs.get(run_id):
-            assert run.output == outputs[run_id].decode()[-OUTPUT_TAIL:]
+            assert run.output == outputs[run_id].decode()[-OUTPUT_TAIL_CHARS:]
     assert observations["deploy@live"].runs == (), "only triggers start it"
     assert observations["calendar rule"].timezone == "America/New_York"
 
@@ -76,11 +76,11 @@ def test_reads_a_copy_of_the_database(home: DsariHome) -> None:
     subject = subjects_of(home)["db.backup"]
     unknown = replace(subject, counterpart=replace(subject.counterpart, name="unknown"))
     data = Path(home.database).read_bytes()
-    (copy,) = DRIVER.read(data, [subject, unknown], "UTC")
+    (copy,) = DRIVER.read_log(data, [subject, unknown], "UTC")
     assert copy.runs == tuple(replace(run, output=None) for run in DRIVER.observe([subject])[0].runs)
     for wrong in (b"", b"text", data[:200]):
         with pytest.raises(ValueError, match=r"^it is not .*name a copy of dsari\.sqlite3"):
-            DRIVER.read(wrong, [subject], "UTC")
+            DRIVER.read_log(wrong, [subject], "UTC")
 
 
 def test_trouble_is_a_part_of_the_result(home: DsariHome) -> None:
@@ -96,7 +96,7 @@ def test_trouble_is_a_part_of_the_result(home: DsariHome) -> None:
 @pytest.mark.parametrize(("active", "command"), [(False, "take"), (True, "give-back")])
 def test_leaves_the_switch_to_a_person(home: DsariHome, active: bool, command: str) -> None:
     subject = subjects_of(home)["Nightly Report"]
-    (refusal,) = DRIVER.switch([subject], active=active)
+    (refusal,) = DRIVER.cut_over([subject], active=active)
     assert f"`dkron {command} --by-hand {subject.job.name}`" in refusal.refused
     assert f'"Nightly Report" in {home.etc}' in refusal.refused
-    assert DRIVER.check([subject], active=active) == [refusal]
+    assert DRIVER.check_cutover([subject], active=active) == [refusal]

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Concurrency, parse_job
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun, Subject, Switched
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, CutoverResult, MigratingJob, OldRun
 from dkronpy.features.migration.sources.kubernetes import api as cron_jobs_api
 from dkronpy.features.migration.sources.kubernetes import driver
 from dkronpy.features.migration.sources.kubernetes.driver import DRIVER
@@ -29,16 +29,16 @@ BEGIN = parse_rfc3339("2026-12-26T05:33:00Z")
 Start = Callable[..., CronController]
 
 
-def subject_of(name: str, since: int = BEGIN, **counterpart: str) -> Subject:
+def subject_of(name: str, since: int = BEGIN, **counterpart: str) -> MigratingJob:
     mapped = IMPORTED[name]
     assert mapped.counterpart
-    return Subject(parse_job(mapped.document), replace(mapped.counterpart, **counterpart), since)
+    return MigratingJob(parse_job(mapped.document), replace(mapped.counterpart, **counterpart), since)
 
 
-def report(since: int, concurrency: Concurrency = Concurrency.ALLOW) -> Subject:
+def report(since: int, concurrency: Concurrency = Concurrency.ALLOW) -> MigratingJob:
     subject = subject_of("stays", since)
     counterpart = replace(subject.counterpart, name="report", place="")
-    return Subject(replace(subject.job, name="report", concurrency=concurrency), counterpart, since)
+    return MigratingJob(replace(subject.job, name="report", concurrency=concurrency), counterpart, since)
 
 
 def minutes(*numbers: int) -> list[int]:
@@ -63,9 +63,9 @@ def start(api: CloudApi, monkeypatch: pytest.MonkeyPatch) -> Start:
     return start
 
 
-def switched(controller: CronController, subject: Subject, *, active: bool) -> int:
+def switched(controller: CronController, subject: MigratingJob, *, active: bool) -> int:
     for _ in range(300):
-        (result,) = DRIVER.switch([subject], active=active)
+        (result,) = DRIVER.cut_over([subject], active=active)
         if result.cut:
             return result.cut
         assert result.waiting
@@ -91,7 +91,7 @@ def test_the_cuts_divide_the_fires(start: Start, second: int, lag: int, pause: i
     cuts = []
     for active in (False, True):
         subject = report(controller.now)
-        DRIVER.switch([subject], active=active)
+        DRIVER.cut_over([subject], active=active)
         controller.advance(pause)
         cuts.append(switched(controller, subject, active=active))
         controller.advance(3600)
@@ -105,7 +105,7 @@ def test_a_resumption_that_dies_halfway_goes_on(start: Start, api: CloudApi) -> 
     controller.advance(200)
     subject, path = report(controller.now), f"{BATCH}/cronjobs/report"
     working, api.answers[path] = api.answers[path], refusal(503)
-    assert DRIVER.switch([subject], active=True)[0].waiting
+    assert DRIVER.cut_over([subject], active=True)[0].waiting
     api.answers[path] = working
     controller.advance(3600)
     assert switched(controller, subject, active=True) == controller.now
@@ -128,7 +128,7 @@ def test_a_fire_that_waits_there_starts_there_and_runs_do_not_overlap(start: Sta
     controller.duration = 85
     controller.advance(135)
     subject = report(controller.now, Concurrency.QUEUE_NEWEST)
-    assert "is still running" in DRIVER.check([subject], active=False)[0].waiting
+    assert "is still running" in DRIVER.check_cutover([subject], active=False)[0].waiting
     assert switched(controller, subject, active=False) == subject.since
     assert controller.started == minutes(1, 2)
     assert all(job["status"] for job in controller.jobs)
@@ -137,9 +137,9 @@ def test_a_fire_that_waits_there_starts_there_and_runs_do_not_overlap(start: Sta
 def test_a_fire_after_its_deadline_is_not_awaited(start: Start) -> None:
     controller = start(startingDeadlineSeconds=5)
     controller.now += 90 * SECOND  # the controller is down
-    assert DRIVER.check([report(controller.now)], active=False) == [Switched("report")]
+    assert DRIVER.check_cutover([report(controller.now)], active=False) == [CutoverResult("report")]
     controller.change("spec", {"startingDeadlineSeconds": None})
-    assert "its fire of 2026-12-26T05:34:00Z" in DRIVER.check([report(controller.now)], active=False)[0].waiting
+    assert "its fire of 2026-12-26T05:34:00Z" in DRIVER.check_cutover([report(controller.now)], active=False)[0].waiting
 
 
 @pytest.mark.parametrize("active", [False, True])
@@ -147,25 +147,25 @@ def test_a_check_tries_the_rights_and_changes_nothing(start: Start, api: CloudAp
     controller = start(suspend=active)
     controller.advance(30)
     subject, before = report(controller.now), json.dumps(controller.cron_job)
-    assert DRIVER.check([subject], active=active) == [Switched("report")]
+    assert DRIVER.check_cutover([subject], active=active) == [CutoverResult("report")]
     api.answers[f"{BATCH}/cronjobs/report{'/status' * active}"] = refusal(403)
-    for ask in (DRIVER.check, DRIVER.switch):
+    for ask in (DRIVER.check_cutover, DRIVER.cut_over):
         assert "deploy/kubernetes/cronjobs.yaml" in ask([subject], active=active)[0].refused
     assert json.dumps(controller.cron_job) == before
     api.answers[f"{BATCH}/cronjobs"] = refusal(403)
-    assert DRIVER.switch([subject], active=active)[0].waiting, "it may have been switched before"
+    assert DRIVER.cut_over([subject], active=active)[0].waiting, "it may have been switched before"
 
 
 def test_trouble_is_a_part_of_the_result(api: CloudApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     subject = report(BEGIN)
     api.answers |= {f"{BATCH}/cronjobs": {"items": []}, f"{BATCH}/jobs": {"items": []}}
     assert DRIVER.observe([subject])[0].absent
-    assert DRIVER.switch([subject], active=False) == [Switched("report", absent=True)]
+    assert DRIVER.cut_over([subject], active=False) == [CutoverResult("report", absent=True)]
     api.answers[f"{BATCH}/jobs"] = "<html>"
     assert "check the address of the API server" in DRIVER.observe([subject])[0].problem
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
-    assert "set KUBECONFIG" in DRIVER.check([subject], active=False)[0].refused
+    assert "set KUBECONFIG" in DRIVER.check_cutover([subject], active=False)[0].refused
 
 
 # ---- Observing.
@@ -185,9 +185,9 @@ def test_observes_results_as_far_as_pods_are_there(start: Start, api: CloudApi) 
     api.answers[PODS] = lambda asked: {"items": [pod] * asked.query["labelSelector"].endswith(str(second // MINUTE))}
     api.answers[f"{PODS}/pod/log"] = "ä\n" * 5000
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(driver, "_FOR_PODS", 60)
+        patch.setattr(driver, "_POD_TIMEOUT_SECONDS", 60)
         (observation,) = DRIVER.observe([report(BEGIN)])
-    output = "ä\n" * (OUTPUT_TAIL // 2)
+    output = "ä\n" * (OUTPUT_TAIL_CHARS // 2)
     assert observation.runs == (
         OldRun(first, fire=first, finished=first + SECOND, success=True),
         OldRun(second, fire=second, finished=second + SECOND, success=True, exit_code=0, output=output),
@@ -231,7 +231,7 @@ def test_reads_the_output_of_kubectl() -> None:
     listed = yaml.safe_load(SAMPLE)
     only_jobs = json.dumps({**listed, "items": [one for one in listed["items"] if one["kind"] == "Job"]}).encode()
     for data in (SAMPLE, only_jobs):
-        moves, stays = DRIVER.read(data, subjects, "UTC")
+        moves, stays = DRIVER.read_log(data, subjects, "UTC")
         assert [run.fire for run in moves.runs] == minutes(1, 3)
         assert [(run.fire, run.success) for run in stays.runs] == [(fire, True) for fire in minutes(2, 3)]
         assert stays.since == BEGIN + 2 * MINUTE - 1
@@ -240,4 +240,4 @@ def test_reads_the_output_of_kubectl() -> None:
 @pytest.mark.parametrize("data", [b"", b"NAME STATUS\n", b"{", b"\xff\x00", b'{"kind": "Job", "metadata": 1}'])
 def test_says_what_a_file_should_be(data: bytes) -> None:
     with pytest.raises(ValueError, match="kubectl get cronjobs,jobs -o json"):
-        DRIVER.read(data, [report(BEGIN)], "UTC")
+        DRIVER.read_log(data, [report(BEGIN)], "UTC")

@@ -14,9 +14,9 @@ import pytest
 from dkronpy.client import ClientError
 from dkronpy.features.migration.importer.dump import DumpError
 from dkronpy.features.migration.sources.dkron.readers import read_boltdb
-from dkronpy.features.migration.sources.dkron.stores import KINDS, Access, read_store
+from dkronpy.features.migration.sources.dkron.stores import STORE_READERS, DkronStoreAccess, read_store
 from dkronpy.storage.store.contract import Put
-from dkronpy.util.files.bolt import entries
+from dkronpy.util.files.bolt import read_bolt_entries
 from tests.support.migration.dkron_data import BOLTDB, KEYSPACE
 from tests.support.processes import free_port
 from tests.support.servers import StoreServer, shared
@@ -26,7 +26,7 @@ from tests.support.storage.etcd import Etcd, encoded
 from tests.support.storage.redis import Redis
 from tests.support.storage.zookeeper import ZooKeeper
 
-KEYS = {path[1].decode(): value[8:] for path, value in entries(BOLTDB.read_bytes())} | {"dkron/leader": b"n1"}
+KEYS = {path[1].decode(): value[8:] for path, value in read_bolt_entries(BOLTDB.read_bytes())} | {"dkron/leader": b"n1"}
 """Its jobs and executions, and its leader's key."""
 
 
@@ -86,9 +86,9 @@ FILL: Mapping[str, tuple[Callable[..., StoreServer], Callable[..., None]]] = {
 }
 
 
-def access(kind: str, address: str, keyspace: str = KEYSPACE) -> Access:
+def access(kind: str, address: str, keyspace: str = KEYSPACE) -> DkronStoreAccess:
     user, password = (USER, PASSWORD) if kind == "dynamodb" else ("", "")
-    return Access((address,), user, password, keyspace)
+    return DkronStoreAccess((address,), user, password, keyspace)
 
 
 @pytest.mark.parametrize("kind", FILL)
@@ -120,11 +120,11 @@ def test_users_of_etcd2(tmp_path: Path) -> None:
         auth("PUT", "users/root", {"user": "root", "password": "s3cret"})
         auth("PUT", "enable")
         auth("DELETE", "roles/guest")
-        read = read_store("etcd2", Access((server.address,), "root", "s3cret", KEYSPACE))
+        read = read_store("etcd2", DkronStoreAccess((server.address,), "root", "s3cret", KEYSPACE))
         assert read == read_boltdb(BOLTDB, KEYSPACE)
         for user, password in (("", ""), ("root", "wrong")):
             with pytest.raises(DumpError, match=r"denies access to 'dkron': .*--username"):
-                read_store("etcd2", Access((server.address,), user, password, KEYSPACE))
+                read_store("etcd2", DkronStoreAccess((server.address,), user, password, KEYSPACE))
 
 
 def test_tokens_of_consul(tmp_path: Path) -> None:
@@ -133,7 +133,7 @@ def test_tokens_of_consul(tmp_path: Path) -> None:
     server.token = master
     with server:
         fill_consul(server)
-        read = Access((server.address,), "", master, KEYSPACE)
+        read = DkronStoreAccess((server.address,), "", master, KEYSPACE)
         assert read_store("consul", read) == read_boltdb(BOLTDB, KEYSPACE)
         with pytest.raises(DumpError, match=r"denies access to 'dkron': .*DKRON_BACKEND_PASSWORD"):
             read_store("consul", read._replace(password="wrong"))
@@ -144,10 +144,10 @@ def test_tokens_of_consul(tmp_path: Path) -> None:
 )
 def test_rejects_credentials_that_the_store_does_not_support(kind: str, who: tuple[str, str], why: str) -> None:
     with pytest.raises(DumpError, match=why):
-        read_store(kind, Access(("127.0.0.1:1",), *who, KEYSPACE))
+        read_store(kind, DkronStoreAccess(("127.0.0.1:1",), *who, KEYSPACE))
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", STORE_READERS)
 def test_an_unreachable_server(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # kazoo retries until this timeout.
     monkeypatch.setattr("dkronpy.features.migration.sources.dkron.stores._CONNECT_TIMEOUT_SECONDS", 1.0)
@@ -157,7 +157,7 @@ def test_an_unreachable_server(kind: str, monkeypatch: pytest.MonkeyPatch) -> No
 
 def test_some_stores_accept_only_one_address() -> None:
     with pytest.raises(DumpError, match="redis: name only one machine"):
-        read_store("redis", Access(("127.0.0.1:1", "127.0.0.1:2"), "", "", KEYSPACE))
+        read_store("redis", DkronStoreAccess(("127.0.0.1:1", "127.0.0.1:2"), "", "", KEYSPACE))
 
 
 async def test_rejects_the_table_of_a_dkronpy_server() -> None:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.move import Counterpart, OldRun, OldScheduler, Subject, Switched
+from dkronpy.features.migration.model.migration import Counterpart, CutoverResult, MigratingJob, OldRun, OldScheduler
 from dkronpy.features.migration.sources.systemd.driver import DRIVER
 from dkronpy.features.migration.sources.systemd.importer import read_timers
 from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager
@@ -34,7 +34,7 @@ class Timers:
     def __init__(self, systemd: Systemd) -> None:
         self.systemd = systemd
 
-    def add(self, name: str, timer: str = OFTEN, script: str = "", service: str = "Type=oneshot") -> Subject:
+    def add(self, name: str, timer: str = OFTEN, script: str = "", service: str = "Type=oneshot") -> MigratingJob:
         """Start a timer, and return it as it is imported."""
         self.systemd.write(f"var/{name}.sh", f"date +%s >>/var/{name}.ledger\n{script}")
         self.systemd.write(f"var/{name}.ledger", "")
@@ -42,7 +42,7 @@ class Timers:
         path = self.systemd.write(f"etc/systemd/system/{name}.timer", f"[Timer]\n{timer}\n{INSTALL}")
         (mapped,) = read_timers([path], "", time.time_ns())
         assert mapped.counterpart, mapped.problem
-        subject = Subject(parse_job(mapped.document), mapped.counterpart, time.time_ns())
+        subject = MigratingJob(parse_job(mapped.document), mapped.counterpart, time.time_ns())
         self.systemd.run("systemctl", "enable", "--now", path.name)
         return subject
 
@@ -66,15 +66,15 @@ def timers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Generator[Timers]
         yield Timers(systemd)
 
 
-def from_now(subject: Subject) -> Subject:
+def from_now(subject: MigratingJob) -> MigratingJob:
     return replace(subject, since=time.time_ns())
 
 
-def switched(subject: Subject, *, active: bool) -> int:
-    return until(lambda: DRIVER.switch([subject], active=active)[0].cut, 60, "the switch is done")
+def switched(subject: MigratingJob, *, active: bool) -> int:
+    return until(lambda: DRIVER.cut_over([subject], active=active)[0].cut, 60, "the switch is done")
 
 
-def ended_runs(subject: Subject) -> list[OldRun]:
+def ended_runs(subject: MigratingJob) -> list[OldRun]:
     def look() -> list[OldRun]:
         (observation,) = DRIVER.observe([subject])
         assert not observation.problem
@@ -107,7 +107,7 @@ def test_observes_runs_and_reads_them_from_a_copy(timers: Timers) -> None:
     assert DRIVER.observe([replace(good, since=1)])[0].since > good.since - 600 * SECOND, "as old as the journal"
 
     copy = timers.systemd.run("journalctl", "-o", "json").encode()
-    copies = DRIVER.read(copy, [good, bad, idle, gone], "UTC")
+    copies = DRIVER.read_log(copy, [good, bad, idle, gone], "UTC")
     assert [observation.runs[:1] for observation in copies] == [(first,), (failed,), ()]
     assert {observation.node for observation in copies} == {os.uname().nodename}
 
@@ -116,8 +116,8 @@ class Death(BaseException):
     """The process that switches is killed."""
 
 
-def die_after(monkeypatch: pytest.MonkeyPatch, last: str, subject: Subject, *, active: bool) -> None:
-    tell = ServiceManager.tell
+def die_after(monkeypatch: pytest.MonkeyPatch, last: str, subject: MigratingJob, *, active: bool) -> None:
+    tell = ServiceManager.control
 
     def dying(manager: ServiceManager, verb: str, timer: str) -> None:
         tell(manager, verb, timer)
@@ -125,7 +125,7 @@ def die_after(monkeypatch: pytest.MonkeyPatch, last: str, subject: Subject, *, a
             raise Death
 
     with monkeypatch.context() as patch:
-        patch.setattr(ServiceManager, "tell", dying)
+        patch.setattr(ServiceManager, "control", dying)
         with pytest.raises(Death):
             switched(subject, active=active)
 
@@ -136,7 +136,7 @@ def test_the_cuts_divide_the_fires_whenever_the_process_dies(
     timers: Timers, monkeypatch: pytest.MonkeyPatch, stopping: str, resuming: str, reboot: bool
 ) -> None:
     subject = from_now(timers.add("job"))
-    until(lambda: DRIVER.check([subject], active=False) == [Switched("job")], 60, "the check passes")
+    until(lambda: DRIVER.check_cutover([subject], active=False) == [CutoverResult("job")], 60, "the check passes")
     until(lambda: timers.fires("job"), 60, "a fire after `since` has run there")
     die_after(monkeypatch, stopping, subject, active=False)
     let_a_fire_pass()
@@ -154,7 +154,7 @@ def test_the_cuts_divide_the_fires_whenever_the_process_dies(
     before = timers.fires("job")
 
     subject = from_now(subject)
-    assert DRIVER.check([subject], active=True) == [Switched("job")]
+    assert DRIVER.check_cutover([subject], active=True) == [CutoverResult("job")]
     die_after(monkeypatch, resuming, subject, active=True)
     let_a_fire_pass()
     if reboot:
@@ -171,9 +171,9 @@ def test_a_run_in_flight_goes_on_and_delays_the_cut(timers: Timers) -> None:
     once = "OnActiveSec=1ms\nAccuracySec=1ms"
     subject = timers.add("job", once, "until [ -e /var/go ]; do sleep 0.1; done; touch /var/done")
     until(lambda: any(run.running for run in DRIVER.observe([subject])[0].runs), 60, "a run is seen in flight")
-    waiting = [Switched("job", waiting="job.service is still running")]
-    assert DRIVER.check([subject], active=False) == waiting
-    assert DRIVER.switch([subject], active=False) == waiting
+    waiting = [CutoverResult("job", waiting="job.service is still running")]
+    assert DRIVER.check_cutover([subject], active=False) == waiting
+    assert DRIVER.cut_over([subject], active=False) == waiting
     assert timers.state("job.timer") == ("disabled", "inactive")
     timers.systemd.write("var/go", "")
     assert switched(subject, active=False) >= subject.since
@@ -185,7 +185,7 @@ def test_a_fire_that_is_due_but_not_triggered_is_not_lost(timers: Timers) -> Non
     let_a_fire_pass()
     spread = from_now(spread)
     punctual = replace(spread, job=replace(spread.job, spread=0))
-    for ask in (DRIVER.check, DRIVER.switch):
+    for ask in (DRIVER.check_cutover, DRIVER.cut_over):
         assert "yet to trigger" in ask([punctual], active=False)[0].waiting
     assert timers.state("job.timer") == ("enabled", "active")
     assert switched(spread, active=False) == spread.since, "with `spread`, that fire is still to come here"
@@ -197,7 +197,7 @@ def test_a_timer_of_a_user(timers: Timers, monkeypatch: pytest.MonkeyPatch) -> N
     timers.systemd.write(f"{own}.service", "[Service]\nType=oneshot\nExecStart=sh -c 'echo hi; journalctl --sync'\n")
     counterpart = Counterpart(OldScheduler.SYSTEMD, "mine.timer", user="root")
     job = parse_job({"name": "mine", "schedule": "*/3 * * * * *", "executor_config": {"command": "true"}})
-    subject = Subject(job, counterpart, time.time_ns())
+    subject = MigratingJob(job, counterpart, time.time_ns())
     assert "loginctl enable-linger root" in DRIVER.observe([subject])[0].problem
 
     timers.systemd.run("systemctl", "start", "user@0.service")
@@ -210,8 +210,8 @@ def test_a_timer_of_a_user(timers: Timers, monkeypatch: pytest.MonkeyPatch) -> N
 
     stamp = timers.systemd.folder / "home/.local/share/systemd/timers/stamp-mine.timer"
     os.utime(stamp, (1, 1))
-    monkeypatch.setattr(ServiceManager, "tell", lambda *_: None)
-    assert "doesn't start" in DRIVER.switch([subject], active=True)[0].waiting
+    monkeypatch.setattr(ServiceManager, "control", lambda *_: None)
+    assert "doesn't start" in DRIVER.cut_over([subject], active=True)[0].waiting
     assert not stamp.exists()
 
 
@@ -231,9 +231,9 @@ def test_refuses_what_it_could_not_finish_or_undo(timers: Timers, monkeypatch: p
     timers.systemd.run("systemctl", "daemon-reload")
     timers.systemd.run("systemctl", "start", "pulled.timer")
 
-    def check(name: str, *, active: bool, user: str = "") -> Switched:
+    def check(name: str, *, active: bool, user: str = "") -> CutoverResult:
         counterpart = Counterpart(OldScheduler.SYSTEMD, name, user=user)
-        return DRIVER.check([replace(subject, counterpart=counterpart)], active=active)[0]
+        return DRIVER.check_cutover([replace(subject, counterpart=counterpart)], active=active)[0]
 
     assert "because it is static" in check("pulled.timer", active=False).refused
     assert "OnActiveSec=" in check("job.timer", active=True).refused

@@ -121,6 +121,6 @@ async def test_a_server_without_the_package_says_so(
     ],
 )
 def test_options_are_checked(options: dict[str, str], field: str, message: str) -> None:
-    ((path, text),) = processors.check({"archive": options})
+    ((path, text),) = processors.check_processors({"archive": options})
     assert path == f"processors.archive.{field}"
     assert message in text

@@ -19,8 +19,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.features.reports import receivers
 from dkronpy.features.reports.processors import fluent, syslog
-from dkronpy.features.reports.processors.result import LongOutputs
-from dkronpy.features.reports.processors.running import Processors
+from dkronpy.features.reports.processors.result import LongOutputBuffer
+from dkronpy.features.reports.processors.running import ProcessorRunner
 from dkronpy.features.reports.receivers import ReportSender
 from dkronpy.storage.history.contract import HistoryError, StoredOutput
 from dkronpy.storage.history.sqlite.history import SqliteHistory
@@ -42,7 +42,7 @@ class Server:
         self.history = history
         self.counted: list[tuple[str, str]] = []
         given = Settings(node_name="s1", **settings)
-        self._processors = Processors(history, lambda: given, self._sender, lambda key: key[0] == "backup")
+        self._processors = ProcessorRunner(history, lambda: given, self._sender, lambda key: key[0] == "backup")
 
     def _sender(self, name: str) -> ReportSender:
         return ReportSender(name, lambda outcome: self.counted.append((name, outcome)))
@@ -62,11 +62,11 @@ class Server:
             for start in range(first, len(output), 100_000)
         ]
         for piece in pieces:
-            await self._processors.output_coming([piece])
+            await self._processors.buffer_output([piece])
             await self.history.write([], [piece])
         await self.history.write([execution], [])
         await self._processors.run(Job(name=execution.job, timezone="UTC", processors=processors), execution)
-        return execution, await self.history.output(*execution.key)
+        return execution, await self.history.read_output(*execution.key)
 
 
 @pytest.fixture
@@ -80,7 +80,7 @@ async def history(tmp_path: Path) -> AsyncGenerator[SqliteHistory]:
 @pytest.fixture
 def start(history: SqliteHistory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Server]:
     """Start a server with these settings. Failed deliveries are repeated at once."""
-    monkeypatch.setattr(receivers, "WAITS", (0.0,))
+    monkeypatch.setattr(receivers, "RETRY_DELAYS_SECONDS", (0.0,))
     monkeypatch.setenv("HOME", str(tmp_path))
     return lambda **settings: Server(history, {"data_dir": tmp_path, **settings})
 
@@ -161,7 +161,7 @@ async def test_processors_get_what_the_history_drops(start: Callable[..., Server
 
 
 async def test_output_that_no_processor_reads_leaves_no_file_open(history: SqliteHistory, tmp_path: Path) -> None:
-    outputs = LongOutputs(history, tmp_path, lambda key: key[0] == "backup")
+    outputs = LongOutputBuffer(history, tmp_path, lambda key: key[0] == "backup")
     before = os.listdir("/proc/self/fd")
     for job in ("backup", "other"):
         await outputs.keep([OutputChunk(job, NOON, 1, "db1", 0, bytes(300_000))])
@@ -209,7 +209,7 @@ def listening(family: int, address: Any) -> socket.socket:
 
 
 async def test_syslog(start: Callable[..., Server], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(syslog, "LOCAL", (f"{tmp_path}/missing", f"{tmp_path}/log"))
+    monkeypatch.setattr(syslog, "LOCAL_SOCKET_PATHS", (f"{tmp_path}/missing", f"{tmp_path}/log"))
     with listening(socket.AF_UNIX, f"{tmp_path}/log") as daemon:
         _, kept = await start().run({"syslog": {}})
         lines = await received(daemon, 2)
@@ -239,7 +239,7 @@ async def test_syslog_tries_each_address_of_a_name(monkeypatch: pytest.MonkeyPat
         closed.bind(("127.0.0.1", 0))
         addresses = [(each.family, each.type, 0, "", each.getsockname()) for each in (closed, daemon)]
         monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: addresses)
-        with await syslog.connected("tcp://logs.test:514") as connection:
+        with await syslog.connect_to_syslog("tcp://logs.test:514") as connection:
             assert connection.getpeername() == daemon.getsockname()
 
 
@@ -283,7 +283,7 @@ async def test_fluent_must_acknowledge(
 ) -> None:
     _, kept = await start().run({"fluent": {}})
     assert "set FLUENTBIT_HOST" in caplog.text
-    monkeypatch.setattr(fluent, "TIMEOUT", 0.1)
+    monkeypatch.setattr(fluent, "TIMEOUT_SECONDS", 0.1)
     with fluentd() as server:
         server.acknowledging = False
         monkeypatch.setenv("FLUENTBIT_HOST", "127.0.0.1")
@@ -422,4 +422,4 @@ async def test_the_next_leader_leaves_output_alone_that_is_kept_elsewhere(tmp_pa
         bench.add([execution])
         await eventually(lambda: bench.reported)
         assert not path.exists()
-        assert (await bench.history.output(*execution.key)).data == str(path).encode()
+        assert (await bench.history.read_output(*execution.key)).data == str(path).encode()

@@ -13,14 +13,15 @@ import pytest
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.order import Started
-from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.nodes.messages import ExecutionStarted
+from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import RECALLED, Execution, OutputChunk, State
-from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, OutputChunk, State
 from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.features.reports import receivers
-from dkronpy.features.reports.reporter import Reporter
+from dkronpy.features.reports.reporter import ReportTask
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from tests.support.outside.mail_server import mail_server
 from tests.support.outside.receiver import receiver
@@ -37,20 +38,20 @@ def ended(state=State.SUCCESS, attempt=1, node="n1", **fields):
 
 
 class Bench:
-    """A reporter, with a board that has these executions."""
+    """A reporter, with a scheduler state that has these executions."""
 
     def __init__(self, executions, job=JOB, **settings):
-        snapshot = Snapshot(
+        snapshot = SchedulerSnapshot(
             jobs={job.name: job}, states={}, executions=executions, triggers={}, kills={}, edits={}, cursor=Cursor(0),
             pause=None,
         )  # fmt: skip
-        self.board = Board(snapshot, epoch=1, rng=random.Random(1), now=GROUP)
+        self.scheduler = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=GROUP)
         self.history = MemoryHistory()
         self.feed = OutputFeed()
         self.settings = Settings(node_name="s1", **settings)
         self.counts = Counter()
-        self.reporter = Reporter(
-            self.board,
+        self.reporter = ReportTask(
+            self.scheduler,
             self.history,
             self.feed,
             lambda: self.settings,
@@ -60,15 +61,15 @@ class Bench:
 
     @property
     def reported(self):
-        return self.board.inbox.stored
+        return self.scheduler.inbox.archived
 
     def add(self, executions):
         """Hand results to the reporter, as the leader does."""
-        self.reported.extend(self.reporter.stored(executions))
+        self.reported.extend(self.reporter.on_results_stored(executions))
 
     async def output(self, execution, data):
         await self.history.write([], [OutputChunk(*execution.key, 0, data)])
-        self.feed.grew(execution.key)
+        self.feed.notify(execution.key)
 
 
 @asynccontextmanager
@@ -91,7 +92,7 @@ def web():
 @pytest.fixture
 def quick(monkeypatch):
     """Short waits between attempts."""
-    monkeypatch.setattr(receivers, "WAITS", (0.01, 0.02))
+    monkeypatch.setattr(receivers, "RETRY_DELAYS_SECONDS", (0.01, 0.02))
 
 
 def hook(web, payload="{{.JobName}} {{.Success}} {{.Output}}"):
@@ -125,7 +126,7 @@ async def test_everybody_is_told_of_failures_and_successes(web):
 
 
 async def test_a_job_that_says_who_is_told_gets_no_mail():
-    job = msgspec.structs.replace(JOB, notify=Notify(to=("team",)))
+    job = msgspec.structs.replace(JOB, notify=NotifySettings(to=("team",)))
     bench = Bench([ended()], job, mail_host="127.0.0.1", mail_port=1)
     bench.add([ended()])
     assert list(bench.reported) == [ended()]
@@ -150,7 +151,7 @@ async def test_what_did_not_run_is_not_reported(web):
 
 
 async def test_a_recalled_result_is_not_reported_again(web):
-    recalled = ended(error=RECALLED)
+    recalled = ended(error=RECALLED_ERROR)
     bench = Bench([recalled], **hook(web))
     bench.add([recalled])
     assert list(bench.reported) == [recalled]
@@ -162,7 +163,7 @@ async def test_nothing_is_reported_twice(web):
         bench.add([ended()])
         bench.add([ended()])  # its node has reported the result again
         await eventually(lambda: bench.reported)
-        bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
+        bench.scheduler.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.add([ended()])
         await eventually(lambda: len(bench.reported) == 2)
     assert len(web.requests) == 1
@@ -173,8 +174,8 @@ async def test_a_result_after_a_loss_is_reported(web):
     async with running(bench):
         bench.add([ended(State.LOST)])
         await eventually(lambda: bench.reported)
-        bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
-        bench.board.runs["backup", GROUP].put(ended())
+        bench.scheduler.runs["backup", GROUP].reports_sent = frozenset([ended().key])
+        bench.scheduler.runs["backup", GROUP].put(ended())
         bench.add([ended()])
         await eventually(lambda: len(bench.reported) == 2)
     assert [request.text for request in web.requests] == ["false", "true"]
@@ -193,7 +194,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
 
 
 async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
-    monkeypatch.setattr(receivers, "MAX_WAITING", 15)
+    monkeypatch.setattr(receivers, "MAX_WAITING_REPORTS", 15)
     executions = [ended(node=f"n{number}") for number in range(20)]
     with receiver() as slow:
         slow.hanging = True
@@ -205,7 +206,7 @@ async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
             await eventually(lambda: len(web.requests) == 20)
             await eventually(lambda: len(bench.reported) == 5)
             assert bench.counts["webhook", "given_up"] == 5
-            assert len(slow.requests) <= receivers.PLACES
+            assert len(slow.requests) <= receivers.MAX_CONCURRENT_DELIVERIES
             slow.hanging = False
             await eventually(lambda: len(bench.reported) == 20)
         assert bench.counts["webhook", "delivered"] == 15
@@ -216,7 +217,7 @@ async def test_an_unexpected_error_does_not_end_the_leader(web, monkeypatch, cap
         raise RuntimeError("a bug")
 
     bench = Bench([ended(output_size=1)], **hook(web))
-    monkeypatch.setattr(bench.history, "output", broken)
+    monkeypatch.setattr(bench.history, "read_output", broken)
     async with running(bench):
         bench.add([ended(output_size=1)])
         await eventually(lambda: bench.reported)
@@ -241,8 +242,8 @@ async def test_a_start_is_reported_before_the_end(web, quick):
     bench = Bench([running_now], **settings, **hook(web))
     async with running(bench):
         web.status = 503
-        bench.reporter.started(Started(running_now.key, GROUP + 1))
-        bench.board.runs["backup", GROUP].put(ended())
+        bench.reporter.on_execution_start(ExecutionStarted(running_now.key, GROUP + 1))
+        bench.scheduler.runs["backup", GROUP].put(ended())
         bench.add([ended()])
         await eventually(lambda: web.requests)
         web.status = 200
@@ -277,15 +278,15 @@ async def test_no_report_is_sent_after_its_settings_are_removed(web, quick):
 async def test_a_result_whose_details_come_later_is_reported_once(web):
     """As after a change of the leader, if the store had no room for the details."""
     full, other = ended(State.FAILED, error="no space left"), ended(State.RUNNING, node="n2", finished=None)
-    bench = Bench([full.outline, other], **hook(web))
+    bench = Bench([full.without_details, other], **hook(web))
     async with running(bench):
-        bench.add([full.outline])
+        bench.add([full.without_details])
         bench.add([full])
         await eventually(lambda: bench.reported)
         assert [*bench.reported] == [full]
-        bench.board.runs["backup", GROUP].put(full)
-        plan(bench.board, GROUP + 3, 50)
-        bench.board.runs["backup", GROUP].put(full)  # reported again by its node
+        bench.scheduler.runs["backup", GROUP].put(full)
+        plan(bench.scheduler, GROUP + 3, 50)
+        bench.scheduler.runs["backup", GROUP].put(full)  # reported again by its node
         bench.add([full])
         assert [*bench.reported] == [full]
     assert len(web.requests) == 1

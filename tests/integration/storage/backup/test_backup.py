@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.auth.credentials import Link, LinkSecret, WebSession
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import (
     Backfill,
     BackfillPolicy,
@@ -28,15 +29,15 @@ from dkronpy.core.model.records import (
     Sweep,
     TriggerRecord,
 )
-from dkronpy.core.model.runs.execution import Execution, Origin, OutputChunk, State, Trigger
-from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.core.values.differences import Difference
 from dkronpy.features.dsari.model import FileMark, SourceRecord
-from dkronpy.storage.backup.file import BackupError, BackupWriter, Line, Run, Value
-from dkronpy.storage.backup.restore import AHEAD, restore
-from dkronpy.storage.backup.take import WHOLE, take
+from dkronpy.storage.backup.file import BackupError, BackupExecution, BackupLine, BackupValue, BackupWriter
+from dkronpy.storage.backup.restore import EPOCH_INCREMENT, restore
+from dkronpy.storage.backup.take import UNLIMITED_PAGE_ENTRIES, take_backup
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.history.contract import AuditQuery, History, Query
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.store.history import StoreHistory
 from dkronpy.storage.store.contract import Put, Store
@@ -67,7 +68,7 @@ VALUES: dict[str, object] = {
         success_count=5,
         last_success=T,
         backfill=BackfillProgress(T - 5, 1),
-        figures=Figures(3, 5, observed=5),
+        figures=RunStatistics(3, 5, observed=5),
     ),
     "edits/tick/1": Edit(T - 500 * SECOND, "someone", Job("tick", T - 500 * SECOND)),
     f"runs/tick/{T - 10 * SECOND:020d}": RunRecord((Execution("tick", T - 10 * SECOND, 1, "n1", State.RUNNING),)),
@@ -90,7 +91,7 @@ KEPT = [
     ran("tick", T),
     ran("tick", T - 20 * SECOND),  # also in the store, and final there
     ran("child", T + 5, trigger=Trigger.MANUAL),
-    ran("tick", T + 8, fire=6, trigger=Trigger.BACKFILL, origin=Origin("someone", T - 5)),
+    ran("tick", T + 8, fire=6, trigger=Trigger.BACKFILL, origin=TriggerOrigin("someone", T - 5)),
     ran("ext", T - 10 * SECOND + 4, fire=T - 10 * SECOND, reported="a"),
     ran("tick", T + 10 * SECOND + 3),  # imported: the schedule has no such fire
 ]
@@ -100,14 +101,14 @@ LEFT = [
     ran("ext", T + 11, fire=T, reported="b"),  # its fire waits there for a report
     ran("ext", T + 10 * SECOND + 6, fire=T + 10 * SECOND, reported="c"),
     ran("child", T + 7, trigger=Trigger.MANUAL),  # requested in the store
-    ran("tick", T + 9, fire=8, trigger=Trigger.BACKFILL, origin=Origin("someone", T - 5)),  # started later
+    ran("tick", T + 9, fire=8, trigger=Trigger.BACKFILL, origin=TriggerOrigin("someone", T - 5)),  # started later
 ]
 
 
-FIGURES = JobFigures("tick", 5, 0, Figures(3, 5, observed=5), None, b"digest", b"other")
+FIGURES = JobStatistics("tick", 5, 0, RunStatistics(3, 5, observed=5), None, b"digest", b"other")
 COUNTED = [
-    JobFigures("tick", 9, 0, Figures(3, 9, observed=9), None, b"digest", b"other"),  # newer than the store
-    JobFigures("gone", 9, 0, Figures(3, 9, observed=9)),  # of a deleted job
+    JobStatistics("tick", 9, 0, RunStatistics(3, 9, observed=9), None, b"digest", b"other"),  # newer than the store
+    JobStatistics("gone", 9, 0, RunStatistics(3, 9, observed=9)),  # of a deleted job
 ]
 
 
@@ -115,19 +116,19 @@ async def fill(store: Store, history: History) -> None:
     await store.commit([], [Put(KEYS.root + key, encode(value)) for key, value in VALUES.items()])
     executions = [*KEPT, *LEFT]
     chunks = [OutputChunk(*execution.key, 0, b"\xffab") for execution in KEPT]
-    await history.write_figures(COUNTED)
+    await history.write_statistics(COUNTED)
     await history.write(executions, [*chunks, OutputChunk("tick", T - 10 * SECOND, 1, "n1", 0, b"half")])
 
 
-async def lines_of(store: Store, history: History, *, page: int = 4) -> list[Line]:
-    lines: list[Line] = []
-    await take(store, history, KEYS, lines.append, backend="any", now=T, page=page, progress=lambda _: None)
+async def lines_of(store: Store, history: History, *, page: int = 4) -> list[BackupLine]:
+    lines: list[BackupLine] = []
+    await take_backup(store, history, KEYS, lines.append, backend="any", now=T, page=page, progress=lambda _: None)
     return lines
 
 
 async def saved(path: Path, store: Store, history: History) -> None:
     with BackupWriter(path) as writer:
-        await take(store, history, KEYS, writer.write, backend="any", now=T, page=4, progress=lambda _: None)
+        await take_backup(store, history, KEYS, writer.write, backend="any", now=T, page=4, progress=lambda _: None)
         writer.finish()
 
 
@@ -149,7 +150,7 @@ async def opened(kind: str, folder: Path) -> AsyncGenerator[tuple[Store, History
 
 
 async def held(store: Store) -> dict[str, bytes]:
-    return {entry.key: entry.value for entry in (await store.list("dkron/", limit=WHOLE)).entries}
+    return {entry.key: entry.value for entry in (await store.list("dkron/", limit=UNLIMITED_PAGE_ENTRIES)).entries}
 
 
 @pytest.mark.parametrize("source", sample(STORES, "sqlite", "memory", "etcd"))
@@ -158,28 +159,28 @@ async def test_backup_and_restore_between_all_stores(tmp_path: Path, source: str
     async with opened(source, tmp_path / "one") as (store, history):
         await fill(store, history)
         await saved(path, store, history)
-        assert await store.get(KEYS.backup) is None
+        assert await store.get(KEYS.backup_marker) is None
     other = "memory" if source == "sqlite" else "sqlite"
     async with opened(other, tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
         values = await held(store)
         epoch = KEYS.epoch.decode(values.pop("dkron/leader/epoch"))
-        assert epoch == Epoch(41 + AHEAD, "n1", 5)
+        assert epoch == Epoch(41 + EPOCH_INCREMENT, "n1", 5)
         expected = {f"dkron/{key}": encode(value) for key, value in VALUES.items()}
         assert values == {k: v for k, v in expected.items() if k not in ("dkron/leader/epoch", "dkron/lease")}
-        found = (await history.query(Query())).executions
+        found = (await history.query(ExecutionQuery())).executions
         assert sorted(found, key=lambda e: e.key) == sorted(KEPT, key=lambda e: e.key)
-        outputs = await history.outputs([execution.key for execution in KEPT], tail=100)
+        outputs = await history.read_tails([execution.key for execution in KEPT], tail=100)
         assert {output.data for output in outputs.values()} == {b"\xffab"}
-        half = await history.output("tick", T - 10 * SECOND, 1, "n1")
+        half = await history.read_output("tick", T - 10 * SECOND, 1, "n1")
         assert half.data == b"half"
-        assert await history.figures() == [FIGURES]
+        assert await history.list_statistics() == [FIGURES]
         await saved(back, store, history)
     async with opened(source, tmp_path / "three") as (store, history):
         await restore(back, store, history, KEYS, overwrite=False, progress=lambda _: None)
         assert len(await held(store)) == len(VALUES) - 1
-        assert len((await history.query(Query())).executions) == len(KEPT)
-        assert await history.figures() == [FIGURES]
+        assert len((await history.query(ExecutionQuery())).executions) == len(KEPT)
+        assert await history.list_statistics() == [FIGURES]
 
 
 async def test_fires_count_in_the_clusters_zone_and_a_restore_keeps_it(tmp_path: Path) -> None:
@@ -193,28 +194,28 @@ async def test_fires_count_in_the_clusters_zone_and_a_restore_keeps_it(tmp_path:
         await saved(path, store, history)
     async with opened("memory", tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
-        assert not (await history.query(Query())).executions
+        assert not (await history.query(ExecutionQuery())).executions
         assert (await held(store))[KEYS.zone()] == encode(zone.pinned)
 
 
 async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
     """Acts that have left the store go back to the history, or to the store if the history keeps none."""
     acts = {
-        f"{T + number:020d}-00000{number}": AuditEntry(
+        f"{T + number:020d}-00000{number}": AuditEvent(
             T + number, "anna", "changed", "role", f"r{number}", changes=(Difference("jobs", ["a"], ["b"]),)
         )
         for number in range(4)
     }
     path, again = tmp_path / "backup", tmp_path / "again"
     async with opened("sqlite", tmp_path / "one") as (store, history):
-        assert history.acts is not None
-        await history.acts.write(dict(list(acts.items())[:3]))
-        await store.commit([], [Put(KEYS.audit_entry(id), encode(act)) for id, act in list(acts.items())[2:]])
+        assert history.audit_log is not None
+        await history.audit_log.write(dict(list(acts.items())[:3]))
+        await store.commit([], [Put(KEYS.audit_event(id), encode(act)) for id, act in list(acts.items())[2:]])
         await saved(path, store, history)
     async with opened("sqlite", tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
-        assert history.acts is not None
-        assert dict(await history.acts.newest(AuditQuery(), 10)) == acts
+        assert history.audit_log is not None
+        assert dict(await history.audit_log.list_newest(AuditQuery(), 10)) == acts
         assert await held(store) == {}
         await saved(again, store, history)
         with pytest.raises(BackupError, match="not empty"):
@@ -222,7 +223,7 @@ async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
         await restore(path, store, history, KEYS, overwrite=True, progress=lambda _: None)
     async with opened("etcd", tmp_path / "three") as (store, history):
         await restore(again, store, history, KEYS, overwrite=False, progress=lambda _: None)
-        assert await held(store) == {KEYS.audit_entry(id): encode(act) for id, act in acts.items()}
+        assert await held(store) == {KEYS.audit_event(id): encode(act) for id, act in acts.items()}
 
 
 async def test_long_outputs(tmp_path: Path) -> None:
@@ -230,12 +231,12 @@ async def test_long_outputs(tmp_path: Path) -> None:
     async with opened("sqlite", tmp_path / "one") as (store, history):
         await fill(store, history)
         await history.write([], [OutputChunk(*KEPT[0].key, 3, data)])
-        whole = (await history.output(*KEPT[0].key)).data
+        whole = (await history.read_output(*KEPT[0].key)).data
         assert whole.endswith(data)
         await saved(path, store, history)
     async with opened("sqlite", tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
-        assert (await history.output(*KEPT[0].key)).data == whole
+        assert (await history.read_output(*KEPT[0].key)).data == whole
 
 
 @pytest.mark.timeout(300)  # DynamoDB Local is slow on a busy machine
@@ -261,7 +262,9 @@ async def test_a_backup_is_consistent_while_servers_write(tmp_path: Path, kind: 
             for _ in range(5):
                 before = dict(written)
                 taken = {
-                    line.key: line.value for line in await lines_of(store, history, page=7) if isinstance(line, Value)
+                    line.key: line.value
+                    for line in await lines_of(store, history, page=7)
+                    if isinstance(line, BackupValue)
                 }
                 assert len(taken) == 75
                 for name, keys in sets.items():
@@ -284,16 +287,16 @@ async def test_a_target_that_is_used_or_not_empty_is_rejected(tmp_path: Path) ->
         assert await held(store) == before
         await store.commit([], [Put(KEYS.root + "jobs/other", encode(Job("other", 5)))])
         await history.write([ran("other", 5)], [])
-        await history.write_figures([JobFigures("else", 1, 0, Figures(T, 1))])
+        await history.write_statistics([JobStatistics("else", 1, 0, RunStatistics(T, 1))])
         await restore(path, store, history, KEYS, overwrite=True, progress=lambda _: None)
-        raised = encode(Epoch(41 + AHEAD, "n1", 5))
+        raised = encode(Epoch(41 + EPOCH_INCREMENT, "n1", 5))
         assert await held(store) == {
             key: raised if key == "dkron/leader/epoch" else value
             for key, value in before.items()
             if key != "dkron/lease"
         }
-        assert len((await history.query(Query())).executions) == len(KEPT)
-        assert await history.figures() == [FIGURES]
+        assert len((await history.query(ExecutionQuery())).executions) == len(KEPT)
+        assert await history.list_statistics() == [FIGURES]
     store, history = MemoryStore(), MemoryHistory()
     await store.open()
     await history.open()
@@ -340,11 +343,11 @@ async def test_a_backup_leaves_out_undecided_fires(tmp_path: Path) -> None:
         await fill(store, history)
         owed = Cursor(T, "tick", 99, (Sweep(T - 35 * SECOND, "", T - 25 * SECOND),))
         await store.commit([], [Put(KEYS.cursor(), encode(owed))])
-        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, Run)}
+        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
         assert kept == {execution.group for execution in KEPT} - {T - 30 * SECOND}
         decided = JobState(decided=T - 25 * SECOND, backfill=BackfillProgress(T - 5, 1))
         await store.commit([], [Put(KEYS.state("tick"), encode(decided))])
-        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, Run)}
+        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
         assert kept == {execution.group for execution in KEPT}
 
 
@@ -353,5 +356,5 @@ async def test_a_backup_leaves_out_the_sessions_of_people(tmp_path: Path) -> Non
         await fill(store, history)
         await store.commit([], [Put(KEYS.session("a1"), encode(WebSession("anna", (), T, T + SECOND)))])
         assert not [
-            line for line in await lines_of(store, history) if isinstance(line, Value) and "session" in line.key
+            line for line in await lines_of(store, history) if isinstance(line, BackupValue) and "session" in line.key
         ]

@@ -43,7 +43,7 @@ class WithStore(StoreHistory):
     """A store history that opens and closes its store as well."""
 
     def __init__(self, store: Store, output_limit: int) -> None:
-        super().__init__(store, f"test-{uuid.uuid4().hex}", kept=1000, output_limit=output_limit)
+        super().__init__(store, f"test-{uuid.uuid4().hex}", max_runs=1000, output_limit=output_limit)
 
     async def open(self) -> None:
         await self._store.open()
@@ -241,7 +241,7 @@ def path(tmp_path: Path) -> Path:
 def ran(job: str, group: int, state: State = State.SUCCESS, **fields: Any) -> Execution:
     """Return an execution of `job`. If final, it finished a second after its group."""
     fields = {"attempt": 1, "node": "n1", "fire": group, **fields}
-    if state.final:
+    if state.is_final:
         fields.setdefault("finished", group + SECOND)
     return Execution(job=job, group=group, state=state, **fields)
 

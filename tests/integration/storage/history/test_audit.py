@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.values.differences import Difference
 from dkronpy.storage.history.contract import AuditQuery
 from tests.integration.storage.history.conftest import HISTORIES, SECOND, T0, making
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 VALUES = (Difference("groups", ["Küche\0"], None), Difference("tags.$a", 1, [{"b.c": True}]))
 ACTS = (
-    AuditEntry(T0, "anna", "created", "job", "a", origin="192.0.2.1"),
-    AuditEntry(T0 + SECOND, "anna", "changed", "job", "a", detail="schedule", origin="192.0.2.1"),
-    AuditEntry(T0 + 2 * SECOND, "ben", "refused", "job", "Größe\0", origin="2001:db8::1", count=3),
-    AuditEntry(T0 + 3 * SECOND, "n1:/etc/dsari", "deleted", "job", "b" * 300, changes=VALUES, cut=True, version=T0),
-    AuditEntry(T0 + 4 * SECOND, "ben", "paused", "scheduling", origin="2001:db8::1"),
+    AuditEvent(T0, "anna", "created", "job", "a", origin="192.0.2.1"),
+    AuditEvent(T0 + SECOND, "anna", "changed", "job", "a", detail="schedule", origin="192.0.2.1"),
+    AuditEvent(T0 + 2 * SECOND, "ben", "refused", "job", "Größe\0", origin="2001:db8::1", count=3),
+    AuditEvent(T0 + 3 * SECOND, "n1:/etc/dsari", "deleted", "job", "b" * 300, changes=VALUES, cut=True, version=T0),
+    AuditEvent(T0 + 4 * SECOND, "ben", "paused", "scheduling", origin="2001:db8::1"),
 )
 IDS = [f"{act.at:020d}-{number:06x}" for number, act in enumerate(ACTS)]
 
@@ -41,9 +41,9 @@ async def acts(make_with_acts: Make) -> AsyncGenerator[AuditLog]:
 
 
 async def filled(history: History) -> AuditLog:
-    assert history.acts is not None
-    await history.acts.write(dict(zip(IDS, ACTS, strict=True)))
-    return history.acts
+    assert history.audit_log is not None
+    await history.audit_log.write(dict(zip(IDS, ACTS, strict=True)))
+    return history.audit_log
 
 
 async def test_queries(acts: AuditLog) -> None:
@@ -64,26 +64,26 @@ async def test_queries(acts: AuditLog) -> None:
         AuditQuery(by="nobody"),
     ):
         expected = [(id, act) for id, act in zip(IDS, ACTS, strict=True) if query.matches(id, act)][::-1]
-        assert await acts.newest(query, 10) == expected, query
-        assert await acts.newest(query, 1) == expected[:1], query
+        assert await acts.list_newest(query, 10) == expected, query
+        assert await acts.list_newest(query, 1) == expected[:1], query
 
 
 async def test_an_act_can_be_written_again(acts: AuditLog) -> None:
-    again = AuditEntry(T0 + 2 * SECOND, "ben", "refused", "job", "x", count=4)
+    again = AuditEvent(T0 + 2 * SECOND, "ben", "refused", "job", "x", count=4)
     await acts.write({IDS[2]: again})
-    found = await acts.newest(AuditQuery(), 10)
+    found = await acts.list_newest(AuditQuery(), 10)
     assert [id for id, _ in found] == IDS[::-1]
     assert found[2] == (IDS[2], again)
 
 
 async def test_pruning(acts: AuditLog) -> None:
     await acts.prune(IDS[0])
-    assert len(await acts.newest(AuditQuery(), 10)) == len(ACTS)
+    assert len(await acts.list_newest(AuditQuery(), 10)) == len(ACTS)
     await acts.prune(f"{T0 + 3 * SECOND:020d}")
-    assert [id for id, _ in await acts.newest(AuditQuery(), 10)] == [IDS[4], IDS[3]]
+    assert [id for id, _ in await acts.list_newest(AuditQuery(), 10)] == [IDS[4], IDS[3]]
 
 
 async def test_the_history_in_the_store_leaves_them_there() -> None:
     with making(HISTORIES["store"]) as make:
         async with make() as history:
-            assert history.acts is None
+            assert history.audit_log is None

@@ -8,9 +8,9 @@ import itertools
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.execution import RECALLED, Execution, State, Trigger
-from dkronpy.storage.history.contract import DayCount, History, Query, decode_cursor
-from dkronpy.storage.history.rules import ENDED
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, Execution, State, Trigger
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, History, decode_cursor
+from dkronpy.storage.history.rules import ENDED_STATES
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 FULL_RECORD = Execution(
@@ -37,7 +37,7 @@ FULL_RECORD = Execution(
 )
 
 
-async def everything(history: History, query: Query, page: int) -> list[Execution]:
+async def everything(history: History, query: ExecutionQuery, page: int) -> list[Execution]:
     """Return all pages of a query."""
     found: list[Execution] = []
     cursor = None
@@ -57,12 +57,12 @@ def in_order(executions: list[Execution]) -> list[Execution]:
 
 async def test_an_empty_history(history: History) -> None:
     assert await history.get("a", T0, 1, "n1") is None
-    assert (await history.query(Query())).executions == ()
-    assert (await history.query(Query())).cursor is None
-    assert await history.count(Query()) == 0
+    assert (await history.query(ExecutionQuery())).executions == ()
+    assert (await history.query(ExecutionQuery())).cursor is None
+    assert await history.count(ExecutionQuery()) == 0
     assert await history.delete("a", until=T0) == 0
     await history.write([], [])
-    assert await history.count(Query()) == 0
+    assert await history.count(ExecutionQuery()) == 0
 
 
 async def test_every_field_is_stored(history: History) -> None:
@@ -70,14 +70,14 @@ async def test_every_field_is_stored(history: History) -> None:
     await history.write([FULL_RECORD, summary], [])
     assert await history.get(*FULL_RECORD.key) == FULL_RECORD
     assert await history.get(*summary.key) == summary
-    assert (await history.query(Query())).executions == (FULL_RECORD, summary)
+    assert (await history.query(ExecutionQuery())).executions == (FULL_RECORD, summary)
 
 
 async def test_the_key_has_four_parts(history: History) -> None:
     keys = list(itertools.product(("a", "a-b", "A"), (T0, T0 + 1), (1, 2), ("n1", "n2")))
     written = [ran(job, group, attempt=attempt, node=node) for job, group, attempt, node in keys]
     await history.write(written, [])
-    assert await history.count(Query()) == len(keys)
+    assert await history.count(ExecutionQuery()) == len(keys)
     for execution in written:
         assert await history.get(*execution.key) == execution
     assert await history.get("a", T0, 3, "n1") is None
@@ -87,7 +87,7 @@ async def test_the_key_has_four_parts(history: History) -> None:
 async def test_a_recalled_result_replaces_a_loss_but_not_the_whole_result(history: History) -> None:
     whole, lost = ran("whole", T0, State.SUCCESS), ran("lost", T0, State.LOST)
     await history.write([whole, lost], [])
-    recalled = [ran(job, T0, State.SUCCESS, error=RECALLED) for job in ("whole", "lost")]
+    recalled = [ran(job, T0, State.SUCCESS, error=RECALLED_ERROR) for job in ("whole", "lost")]
     await history.write(recalled, [])
     assert [await history.get(*each.key) for each in recalled] == [whole, recalled[1]]
 
@@ -100,30 +100,30 @@ async def test_a_final_state_is_not_replaced_by_an_earlier_one(history: History)
     await history.write(first, [])
     await history.write(second, [])
     for (old, new), before, after in zip(pairs, first, second, strict=True):
-        loses = old.final and (not new.final or (new is State.LOST and old is not State.LOST))
+        loses = old.is_final and (not new.is_final or (new is State.LOST and old is not State.LOST))
         kept.append(before if loses else after)
         assert await history.get(*before.key) == kept[-1]
     for state in State:
-        found = (await history.query(Query(states=frozenset({state})), limit=len(pairs))).executions
+        found = (await history.query(ExecutionQuery(states=frozenset({state})), limit=len(pairs))).executions
         assert found == tuple(in_order([execution for execution in kept if execution.state is state]))
 
 
 async def test_the_last_record_of_a_write_wins(history: History) -> None:
     await history.write([ran("a", T0, State.RUNNING), ran("a", T0, State.LOST), ran("a", T0, State.FAILED)], [])
-    assert [e.state for e in (await history.query(Query())).executions] == [State.FAILED]
-    assert await history.stats(1, today="2023-11-14") == [DayCount("2023-11-14", 0, 1)]
+    assert [e.state for e in (await history.query(ExecutionQuery())).executions] == [State.FAILED]
+    assert await history.daily_counts(1, today="2023-11-14") == [DayCount("2023-11-14", 0, 1)]
 
 
 async def test_repeating_a_write_changes_nothing(history: History) -> None:
     written = [ran("a", T0), ran("a", T0 + 1, State.LOST), idle("a", T0 + 2), ran("b", T0, State.RUNNING)]
     await history.write(written, [])
-    stats = await history.stats(3, today="2023-11-15")
+    stats = await history.daily_counts(3, today="2023-11-15")
     await history.write(written, [])
     await history.write(written, [])
-    assert sorted((await history.query(Query())).executions, key=lambda e: e.key) == sorted(
+    assert sorted((await history.query(ExecutionQuery())).executions, key=lambda e: e.key) == sorted(
         written, key=lambda e: e.key
     )
-    assert await history.stats(3, today="2023-11-15") == stats
+    assert await history.daily_counts(3, today="2023-11-15") == stats
 
 
 async def test_every_query_is_sorted_and_paged(history: History) -> None:
@@ -137,13 +137,18 @@ async def test_every_query_is_sorted_and_paged(history: History) -> None:
     conditions = itertools.product(
         (None, "a", "b"),
         (None, T0 + 2),
-        (None, frozenset({State.SUCCESS}), frozenset({State.FAILED, State.MISSED, State.RUNNING}), frozenset(ENDED)),
+        (
+            None,
+            frozenset({State.SUCCESS}),
+            frozenset({State.FAILED, State.MISSED, State.RUNNING}),
+            frozenset(ENDED_STATES),
+        ),
         (None, "n2", ""),
         ((None, None), (T0 + 1, T0 + 4)),
         (None, frozenset({"a-b", "b", "none"})),
     )
     for job, group, chosen, node, (since, until), jobs in conditions:
-        query = Query(job=job, group=group, states=chosen, node=node, since=since, until=until, jobs=jobs)
+        query = ExecutionQuery(job=job, group=group, states=chosen, node=node, since=since, until=until, jobs=jobs)
         expected = in_order(
             [
                 e
@@ -160,11 +165,11 @@ async def test_every_query_is_sorted_and_paged(history: History) -> None:
         assert await history.count(query) == len(expected), query
         assert await everything(history, query, 7) == expected, query
     for page in (1, 76, 77):
-        assert await everything(history, Query(), page) == in_order(written)
+        assert await everything(history, ExecutionQuery(), page) == in_order(written)
 
 
-@pytest.mark.parametrize("nothing", [Query(states=frozenset()), Query(jobs=frozenset())])
-async def test_an_empty_set_matches_nothing(history: History, nothing: Query) -> None:
+@pytest.mark.parametrize("nothing", [ExecutionQuery(states=frozenset()), ExecutionQuery(jobs=frozenset())])
+async def test_an_empty_set_matches_nothing(history: History, nothing: ExecutionQuery) -> None:
     await history.write([ran("a", T0)], [])
     assert (await history.query(nothing)).executions == ()
     assert await history.count(nothing) == 0
@@ -179,44 +184,44 @@ async def test_finds_the_runs_of_some_jobs(history: History, others: int) -> Non
     jobs = wanted | {f"other{n}" for n in range(others)}
     pages, cursor = [], None
     while cursor is not None or not pages:
-        page = await history.query(Query(jobs=jobs), limit=5, cursor=cursor)
+        page = await history.query(ExecutionQuery(jobs=jobs), limit=5, cursor=cursor)
         pages.append([(execution.group - T0, execution.job) for execution in page.executions])
         cursor = page.cursor
         assert cursor is None or decode_cursor(cursor).job in wanted
     assert list(map(len, pages)) == [5] * 9 + [3]
     assert [run for page in pages for run in page] == [(n, name) for n in range(11, -1, -1) for name in sorted(wanted)]
-    assert await history.count(Query(jobs=jobs, since=T0 + 2)) == 40
+    assert await history.count(ExecutionQuery(jobs=jobs, since=T0 + 2)) == 40
 
 
 async def test_time_limits_beyond_all_executions(history: History) -> None:
     await history.write([ran("a", T0)], [])
-    assert await history.count(Query(since=-(10**30), until=10**30)) == 1
-    assert len((await history.query(Query(since=-(10**30), until=10**30))).executions) == 1
-    assert (await history.query(Query(group=10**30))).executions == ()
-    assert await history.count(Query(since=10**30)) == 0
-    assert await history.count(Query(job="a", until=-(10**30))) == 0
+    assert await history.count(ExecutionQuery(since=-(10**30), until=10**30)) == 1
+    assert len((await history.query(ExecutionQuery(since=-(10**30), until=10**30))).executions) == 1
+    assert (await history.query(ExecutionQuery(group=10**30))).executions == ()
+    assert await history.count(ExecutionQuery(since=10**30)) == 0
+    assert await history.count(ExecutionQuery(job="a", until=-(10**30))) == 0
 
 
 async def test_a_cursor_is_not_affected_by_newer_executions(history: History) -> None:
     await history.write([ran("a", T0 + n) for n in range(10)], [])
-    first = await history.query(Query(job="a"), limit=4)
+    first = await history.query(ExecutionQuery(job="a"), limit=4)
     await history.write([ran("a", T0 + n) for n in range(10, 20)], [])
-    second = await history.query(Query(job="a"), limit=4, cursor=first.cursor)
+    second = await history.query(ExecutionQuery(job="a"), limit=4, cursor=first.cursor)
     assert [e.group - T0 for e in second.executions] == [5, 4, 3, 2]
     await history.delete("a", until=T0 + 2)
-    assert (await history.query(Query(job="a"), limit=4, cursor=second.cursor)).executions == ()
+    assert (await history.query(ExecutionQuery(job="a"), limit=4, cursor=second.cursor)).executions == ()
 
 
 @pytest.mark.parametrize("cursor", ["", "x", "é", "AAAA", "a b", "lKFh", "k" * 5000, "zwAAAAAAAAAA", "==="])
 async def test_rejects_an_invalid_cursor(history: History, cursor: str) -> None:
     await history.write([ran("a", T0)], [])
     with pytest.raises(ValueError, match="not a cursor"):
-        await history.query(Query(), cursor=cursor)
+        await history.query(ExecutionQuery(), cursor=cursor)
 
 
 async def test_rejects_a_page_size_of_zero(history: History) -> None:
     with pytest.raises(ValueError, match="limit"):
-        await history.query(Query(), limit=0)
+        await history.query(ExecutionQuery(), limit=0)
 
 
 async def test_a_write_with_new_and_known_records_counts_each_once(history: History) -> None:
@@ -228,9 +233,9 @@ async def test_a_write_with_new_and_known_records_counts_each_once(history: Hist
         [lost[0], runs[1], lost[2], runs[2], runs[3], lost[3], runs[4], runs[4]],
         [piece(run, 0, f"text{n}".encode()) for n, run in enumerate(runs)],
     )
-    assert list((await history.query(Query())).executions) == runs[::-1]
-    assert await history.stats(1, today="2023-11-14") == [DayCount("2023-11-14", 5, 0)]
-    found = await history.outputs([run.key for run in runs], tail=100)
+    assert list((await history.query(ExecutionQuery())).executions) == runs[::-1]
+    assert await history.daily_counts(1, today="2023-11-14") == [DayCount("2023-11-14", 5, 0)]
+    found = await history.read_tails([run.key for run in runs], tail=100)
     texts = [found[run.key].data for run in runs]
     assert texts == [b"first", b"textlate", b"text2", b"text3", b"text4"]
 
@@ -238,21 +243,21 @@ async def test_a_write_with_new_and_known_records_counts_each_once(history: Hist
 async def test_daily_counts_use_the_day_an_execution_finished(history: History) -> None:
     today = "2023-11-14"
     midnight = (T0 // DAY + 1) * DAY
-    finals = [state for state in State if state.final]
+    finals = [state for state in State if state.is_final]
     await history.write([ran("a", T0 + n, state) for n, state in enumerate(finals)], [])
-    assert await history.stats(1, today=today) == [DayCount(today, 1, 4)]
+    assert await history.daily_counts(1, today=today) == [DayCount(today, 1, 4)]
     await history.write([ran("b", T0, finished=midnight - 1), ran("b", T0 + 1, finished=midnight)], [])
     await history.write([ran("b", T0 + 2, State.RUNNING), idle("b", T0 + 3)], [])
-    assert await history.stats(4, today="2023-11-15") == [
+    assert await history.daily_counts(4, today="2023-11-15") == [
         DayCount("2023-11-12", 0, 0),
         DayCount("2023-11-13", 0, 0),
         DayCount(today, 2, 4),
         DayCount("2023-11-15", 1, 0),
     ]
-    assert await history.stats(0, today=today) == []
+    assert await history.daily_counts(0, today=today) == []
     await history.delete("a", until=midnight)
     await history.delete("b", until=midnight)
-    assert await history.stats(1, today=today) == [DayCount(today, 2, 4)]
+    assert await history.daily_counts(1, today=today) == [DayCount(today, 2, 4)]
 
 
 async def test_daily_counts_of_some_jobs(history: History) -> None:
@@ -267,39 +272,42 @@ async def test_daily_counts_of_some_jobs(history: History) -> None:
     await history.write([*runs, ran("a", T0 + 9, State.RUNNING), idle("a", T0 + 10)], [])
     days = {"today": "2023-11-15", "jobs": frozenset({"a", "b", "none"})}
     both = [DayCount("2023-11-14", 2, 2), DayCount("2023-11-15", 2, 2)]
-    assert await history.stats(3, **days) == [DayCount("2023-11-13", 0, 0), *both]
-    assert await history.stats(1, **days) == both[1:]
+    assert await history.daily_counts(3, **days) == [DayCount("2023-11-13", 0, 0), *both]
+    assert await history.daily_counts(1, **days) == both[1:]
     await history.delete("b", until=midnight)
-    assert await history.stats(1, **days) == [DayCount("2023-11-15", 1, 1)]
-    assert await history.stats(1, today="2023-11-15", jobs=frozenset()) == [DayCount("2023-11-15", 0, 0)]
-    assert await history.stats(1, today="2023-11-15") == [DayCount("2023-11-15", 3, 3)]
+    assert await history.daily_counts(1, **days) == [DayCount("2023-11-15", 1, 1)]
+    assert await history.daily_counts(1, today="2023-11-15", jobs=frozenset()) == [DayCount("2023-11-15", 0, 0)]
+    assert await history.daily_counts(1, today="2023-11-15") == [DayCount("2023-11-15", 3, 3)]
 
 
 async def test_a_late_result_corrects_the_daily_count_of_a_lost_run(history: History) -> None:
     lost = ran("a", T0, State.LOST, finished=T0)
     await history.write([lost], [])
-    assert await history.stats(2, today="2023-11-15") == [DayCount("2023-11-14", 0, 1), DayCount("2023-11-15", 0, 0)]
+    assert await history.daily_counts(2, today="2023-11-15") == [
+        DayCount("2023-11-14", 0, 1),
+        DayCount("2023-11-15", 0, 0),
+    ]
     await history.write([msgspec.structs.replace(lost, state=State.SUCCESS, finished=T0 + DAY)], [])
     corrected = [DayCount("2023-11-14", 0, 0), DayCount("2023-11-15", 1, 0)]
-    assert await history.stats(2, today="2023-11-15") == corrected
+    assert await history.daily_counts(2, today="2023-11-15") == corrected
     await history.write([lost], [])
-    assert await history.stats(2, today="2023-11-15") == corrected
+    assert await history.daily_counts(2, today="2023-11-15") == corrected
 
 
 @pytest.mark.parametrize("today", ["", "2023-13-01", "today"])
 async def test_rejects_an_invalid_day(history: History, today: str) -> None:
     with pytest.raises(ValueError):  # noqa: PT011 -- with any message
-        await history.stats(1, today=today)
+        await history.daily_counts(1, today=today)
 
 
 async def test_deletes_one_job_up_to_a_time(history: History) -> None:
     names = ("a", "a-b", "A", "ab", "a%", "_", "a_")
     await history.write([ran(job, T0 + n) for job in names for n in range(5)], [])
     assert await history.delete("a", until=T0 + 2) == 3
-    assert [e.group - T0 for e in (await history.query(Query(job="a"))).executions] == [4, 3]
+    assert [e.group - T0 for e in (await history.query(ExecutionQuery(job="a"))).executions] == [4, 3]
     assert await history.delete("a_", until=T0 + 99) == 5
     assert await history.delete("none", until=T0) == 0
-    assert await history.count(Query()) == 5 * 7 - 3 - 5
+    assert await history.count(ExecutionQuery()) == 5 * 7 - 3 - 5
 
 
 async def test_deletes_cancelled_triggers_with_their_job(history: History) -> None:
@@ -308,7 +316,7 @@ async def test_deletes_cancelled_triggers_with_their_job(history: History) -> No
     cancelled = [Execution("a", later + n, state=State.SKIPPED, decided=T0 + n, finished=T0 + n) for n in range(4)]
     await history.write([*cancelled, ran("a", later), ran("a", T0)], [])
     assert await history.delete("a", until=T0 + 2) == 3
-    assert [(e.group - later, e.attempt) for e in (await history.query(Query(job="a"))).executions] == [
+    assert [(e.group - later, e.attempt) for e in (await history.query(ExecutionQuery(job="a"))).executions] == [
         (3, 0),
         (2, 0),
         (0, 1),
@@ -320,7 +328,7 @@ async def test_deletes_many_executions(history: History) -> None:
         await history.write([ran("a", T0 + start + n) for n in range(250)], [])
     await history.write([ran("b", T0)], [])
     assert await history.delete("a", until=T0 + 1239) == 1240
-    assert await history.count(Query()) == 11
+    assert await history.count(ExecutionQuery()) == 11
 
 
 async def test_concurrent_clients(history: History) -> None:
@@ -331,8 +339,8 @@ async def test_concurrent_clients(history: History) -> None:
             assert await history.get(*execution.key) == execution
 
     await asyncio.gather(*(client(number) for number in range(16)))
-    assert await history.count(Query()) == 320
-    assert (await history.stats(1, today="2023-11-14"))[0].success == 320
+    assert await history.count(ExecutionQuery()) == 320
+    assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 320
 
 
 async def test_a_cancelled_write_does_not_affect_others(history: History) -> None:
@@ -343,5 +351,5 @@ async def test_a_cancelled_write_does_not_affect_others(history: History) -> Non
     results = await asyncio.gather(*tasks, return_exceptions=True)
     assert all(result is None for result in results[1::2])
     await history.write([ran("a", T0 + SECOND)], [])
-    kept = {e.group for e in (await history.query(Query(job="a"))).executions}
+    kept = {e.group for e in (await history.query(ExecutionQuery(job="a"))).executions}
     assert kept >= {T0 + n for n in range(1, 40, 2)} | {T0 + SECOND}

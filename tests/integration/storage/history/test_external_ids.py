@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import Query, Retention
+from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import T0, ran
 
 if TYPE_CHECKING:
@@ -20,27 +20,27 @@ async def test_finds_runs_by_external_id(history: History) -> None:
     runs = [ran("a", T0 + 1, reported=UUID), ran("a", T0, reported=UUID), ran("b", T0, reported=UUID)]
     others = [ran("a", T0 + 2), ran("b", T0 + 2, reported=f"{UUID}-2"), ran("b", T0 + 3, reported="7")]
     await history.write([*reversed(runs), *others], [])
-    assert await history.find(UUID) == runs
-    assert await history.find("7") == [others[2]]
+    assert await history.find_by_external_id(UUID) == runs
+    assert await history.find_by_external_id("7") == [others[2]]
     for unknown in ("", "7c", UUID.upper(), "%", "a/b", "\0"):
-        assert await history.find(unknown) == [], unknown
+        assert await history.find_by_external_id(unknown) == [], unknown
 
 
 async def test_a_run_that_changes_or_goes(history: History) -> None:
     running = ran("a", T0, State.RUNNING, reported=UUID)
     await history.write([running], [])
-    assert await history.find(UUID) == [running]
+    assert await history.find_by_external_id(UUID) == [running]
     over = msgspec.structs.replace(running, state=State.SUCCESS, finished=T0 + 5)
     await history.write([over], [])
-    assert await history.find(UUID) == [over]
+    assert await history.find_by_external_id(UUID) == [over]
     await history.rewrite("a", {over.key: None})
-    assert await history.find(UUID) == []
+    assert await history.find_by_external_id(UUID) == []
     await history.write([over, ran("a", T0 + 1)], [])
-    assert await history.find(UUID) == [over]
-    while await history.prune(Retention(1), now=T0):
+    assert await history.find_by_external_id(UUID) == [over]
+    while await history.prune(RetentionPolicy(1), now=T0):
         pass
-    assert await history.find(UUID) == []
+    assert await history.find_by_external_id(UUID) == []
     await history.write([ran("b", T0, reported=UUID)], [])
     await history.delete("b", until=T0)
-    assert await history.find(UUID) == []
-    assert await history.count(Query()) == 1
+    assert await history.find_by_external_id(UUID) == []
+    assert await history.count(ExecutionQuery()) == 1

@@ -7,20 +7,22 @@ from unittest.mock import AsyncMock
 
 import msgspec
 
-from dkronpy.cluster.leader.history_writer import BATCH, HistoryWriter
-from dkronpy.core.model.nodes.order import ExecutionStatus, Inventory
+from dkronpy.cluster.leader.history_writer import MAX_BATCH_ITEMS, HistoryWriter
+from dkronpy.core.model.nodes.messages import ExecutionStatus, Inventory
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.planner.results import OUT_OF_CONTACT, lost
+from dkronpy.core.planner.results import OUT_OF_CONTACT_ERROR, mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import History, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History
 
 
-def given_up(job: str, group: int = 5, *, at: int = 90, error: str = OUT_OF_CONTACT, **changes: object) -> Execution:
-    return lost(msgspec.structs.replace(Execution(job, group, 1, "n1", spool="spool"), **changes), at, error)
+def given_up(
+    job: str, group: int = 5, *, at: int = 90, error: str = OUT_OF_CONTACT_ERROR, **changes: object
+) -> Execution:
+    return mark_lost(msgspec.structs.replace(Execution(job, group, 1, "n1", spool="spool"), **changes), at, error)
 
 
 async def test_only_what_certainly_never_started_becomes_missed(history: History) -> None:
-    unstarted = [given_up("unstarted", group) for group in range(1, BATCH + 2)]
+    unstarted = [given_up("unstarted", group) for group in range(1, MAX_BATCH_ITEMS + 2)]
     uncertain = [
         given_up("in-the-spool"),
         given_up("seen-to-start", started=6),
@@ -35,14 +37,14 @@ async def test_only_what_certainly_never_started_becomes_missed(history: History
     writer.add_inventory("n1", Inventory("spool", (ExecutionStatus(uncertain[0].key, None, 0),)), 100)
     running = asyncio.create_task(writer.run())
     async with asyncio.timeout(60):
-        while await history.count(Query(states=frozenset({State.MISSED}))) < len(unstarted):  # noqa: ASYNC110
+        while await history.count(ExecutionQuery(states=frozenset({State.MISSED}))) < len(unstarted):  # noqa: ASYNC110
             await asyncio.sleep(0.01)
     running.cancel()
     await asyncio.wait([running])
 
-    still_lost = await history.query(Query(states=frozenset({State.LOST})))
+    still_lost = await history.query(ExecutionQuery(states=frozenset({State.LOST})))
     assert {execution.job for execution in still_lost.executions} == {execution.job for execution in uncertain}
     missed = await history.get(*unstarted[0].key)
     assert missed is not None
     assert (missed.reason, missed.error) == (Reason.NO_TARGET, "n1 was away")
-    assert missed.replaced == (f"lost at 90: {OUT_OF_CONTACT}",)
+    assert missed.replaced == (f"lost at 90: {OUT_OF_CONTACT_ERROR}",)

@@ -14,7 +14,7 @@ from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.storage.history.contract import DayCount, Query, Retention
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, ran
 from tests.support.storage.memory_history import MemoryHistory
 
@@ -45,8 +45,8 @@ class Delete:
 
 @dataclass(frozen=True)
 class Prune:
-    retention: Retention
-    own: dict[str, Retention]
+    retention: RetentionPolicy
+    own: dict[str, RetentionPolicy]
     batch: int
 
 
@@ -57,7 +57,7 @@ runs = st.builds(
     ran,
     jobs,
     groups,
-    st.sampled_from([state for state in State if state.ran]),
+    st.sampled_from([state for state in State if state.may_have_run]),
     attempt=st.integers(1, 2),
     node=nodes,
     finished=st.integers(-1, 1).map(lambda days: T0 + days * DAY),
@@ -83,7 +83,7 @@ writes = st.builds(Write, st.lists(runs | idles, max_size=6), st.lists(chunks(),
 deletes = st.builds(Delete, jobs, groups)
 ages = st.none() | st.integers(0, 3).map(lambda days: days * DAY)
 retentions = st.builds(
-    Retention,
+    RetentionPolicy,
     st.integers(0, 3),
     ages,
     st.none() | st.integers(0, 30),
@@ -108,28 +108,32 @@ async def check(history: History, writes: Sequence[Write]) -> None:
         await history.write(write.executions, write.chunks)
         for new in write.executions:
             old = records.get(new.key)
-            if not old or not old.state.final or (new.state.final and (new.state != "lost" or old.state == "lost")):
+            if (
+                not old
+                or not old.state.is_final
+                or (new.state.is_final and (new.state != "lost" or old.state == "lost"))
+            ):
                 records[new.key] = new
         for chunk in write.chunks:
             key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
             output[key] |= dict(enumerate(chunk.data, chunk.offset))
             end = max(output[key], default=-1) + 1
             output[key] = {place: byte for place, byte in output[key].items() if place >= end - LIMIT}
-    found = (await history.query(Query(), limit=1000)).executions
+    found = (await history.query(ExecutionQuery(), limit=1000)).executions
     assert {e.key: e for e in found} == records
     assert list(found) == sorted(records.values(), key=lambda e: (-e.group, -e.attempt, e.node, e.job))
     days: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
     for e in records.values():
-        if e.state.final and e.state.ran:
+        if e.state.is_final and e.state.may_have_run:
             day = {T0 - DAY: "2023-11-13", T0: "2023-11-14", T0 + DAY: "2023-11-15"}[e.finished or 0]
             days[day][e.state is not State.SUCCESS] += 1
     dates = ("2023-11-13", "2023-11-14", "2023-11-15")
-    assert await history.stats(3, today=dates[-1]) == [DayCount(date, *days[date]) for date in dates]
+    assert await history.daily_counts(3, today=dates[-1]) == [DayCount(date, *days[date]) for date in dates]
     for key, held in output.items():
         place, end = 0, max(held, default=-1) + 1
         read: dict[int, int] = {}
         while place < end:
-            part = await history.output(*key, offset=place, limit=7)
+            part = await history.read_output(*key, offset=place, limit=7)
             assert part.size == end
             assert part.data
             read |= dict(enumerate(part.data, part.start))
@@ -147,7 +151,7 @@ async def check_concurrent_writes(make: Make, writes: Sequence[Write]) -> None:
     async with make(LIMIT) as history, make(LIMIT) as other:
         await asyncio.gather(*(history.write(write.executions, write.chunks) for write in writes))
         await check(other, writes)
-        everything = Query()
+        everything = ExecutionQuery()
         assert (await history.query(everything, limit=1000)) == (await other.query(everything, limit=1000))
 
 
@@ -165,12 +169,14 @@ async def check_deletes_and_retention(make: Make, steps: Sequence[Write | Delete
                     case Delete(job, until):
                         await one.delete(job, until=until)
                     case Prune(retention, own, batch):
-                        while await one.prune(retention, own=own, now=T0 + 2 * DAY + SECOND, batch=batch):
+                        while await one.prune(retention, overrides=own, now=T0 + 2 * DAY + SECOND, batch=batch):
                             pass
-            assert (await history.query(Query(), limit=1000)) == (await model.query(Query(), limit=1000)), step
+            assert (await history.query(ExecutionQuery(), limit=1000)) == (
+                await model.query(ExecutionQuery(), limit=1000)
+            ), step
         keys = [(job, T0, 1, node) for job in ("a", "a-b", "b") for node in ("n1", "n2")]
-        assert await history.outputs(keys, tail=99) == await model.outputs(keys, tail=99)
-        assert await history.stats(3, today="2023-11-15") == await model.stats(3, today="2023-11-15")
+        assert await history.read_tails(keys, tail=99) == await model.read_tails(keys, tail=99)
+        assert await history.daily_counts(3, today="2023-11-15") == await model.daily_counts(3, today="2023-11-15")
 
 
 many = st.lists(writes, max_size=12)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.storage.history.contract import History, StoredOutput
 from tests.integration.storage.history.conftest import T0, piece, ran
 
@@ -17,15 +17,15 @@ BYTES = bytes(range(256))
 
 
 async def read(history: History, offset: int = 0, limit: int = 1 << 20) -> tuple[int, bytes, int]:
-    output = await history.output(*RUN.key, offset=offset, limit=limit)
+    output = await history.read_output(*RUN.key, offset=offset, limit=limit)
     return output.start, output.data, output.size
 
 
 async def test_no_output(history: History) -> None:
     for offset in (0, 5, -5):
         assert await read(history, offset) == (0, b"", 0)
-    assert await history.outputs([RUN.key], tail=10) == {RUN.key: StoredOutput(0, b"", 0)}
-    assert await history.outputs([], tail=10) == {}
+    assert await history.read_tails([RUN.key], tail=10) == {RUN.key: StoredOutput(0, b"", 0)}
+    assert await history.read_tails([], tail=10) == {}
     await history.write([], [piece(RUN, 0, b"")])
     assert await read(history) == (0, b"", 0)
 
@@ -65,7 +65,7 @@ async def test_reads_stop_at_gaps(history: History) -> None:
     assert await read(history, 0, 2) == (4, b"45", 16)
     assert await read(history, 8) == (12, b"cdef", 16)
     assert await read(history, -6) == (12, b"cdef", 16)
-    assert (await history.outputs([RUN.key], tail=9))[RUN.key] == StoredOutput(12, b"cdef", 16)
+    assert (await history.read_tails([RUN.key], tail=9))[RUN.key] == StoredOutput(12, b"cdef", 16)
     await history.write([], [piece(RUN, 9, b"9a")])
     assert await read(history, 8) == (9, b"9a", 16)
     await history.write([], [piece(RUN, 0, b"0123456789abcd")])
@@ -88,22 +88,22 @@ async def test_the_last_bytes_are_kept(make: Make) -> None:
 
 
 async def test_each_job_has_its_own_limit(make_database: Make) -> None:
-    limits = {"a": NO_LIMIT, "b": 100}
+    limits = {"a": UNLIMITED_AGE_OR_SIZE, "b": 100}
     async with make_database(limits.__getitem__) as history:
         runs = [ran("a", T0), ran("b", T0)]
         whole = BYTES * 2000
         for start in range(0, len(whole), 100_000):
             await history.write([], [piece(run, start, whole[start : start + 100_000]) for run in runs])
-        assert await history.output(*runs[0].key, limit=1 << 30) == StoredOutput(0, whole, len(whole))
-        assert (await history.output(*runs[1].key)).data == whole[-100:]
-        found = await history.outputs([run.key for run in runs], tail=1000)
+        assert await history.read_output(*runs[0].key, limit=1 << 30) == StoredOutput(0, whole, len(whole))
+        assert (await history.read_output(*runs[1].key)).data == whole[-100:]
+        found = await history.read_tails([run.key for run in runs], tail=1000)
         assert [len(output.data) for output in found.values()] == [1000, 100]
 
-        limits.update(a=100, b=NO_LIMIT)
+        limits.update(a=100, b=UNLIMITED_AGE_OR_SIZE)
         await history.write([], [piece(run, len(whole), b"more") for run in runs])
         last = whole[-96:] + b"more"
-        assert (await history.output(*runs[0].key)).data == last, "the limit applies at once"
-        stored = await history.output(*runs[1].key)
+        assert (await history.read_output(*runs[0].key)).data == last, "the limit applies at once"
+        stored = await history.read_output(*runs[1].key)
         assert stored.data.endswith(last), "what was cut stays cut, and the rest stays"
         assert len(stored.data) < 200_000
 
@@ -112,7 +112,7 @@ async def test_a_chunk_larger_than_the_limit(make: Make) -> None:
     async with make(100) as history:
         await history.write([], [piece(RUN, 0, BYTES), piece(RUN, 256, b"xy")])
         assert await read(history) == (158, BYTES[158:] + b"xy", 258)
-        assert (await history.outputs([RUN.key], tail=1000))[RUN.key] == StoredOutput(158, BYTES[158:] + b"xy", 258)
+        assert (await history.read_tails([RUN.key], tail=1000))[RUN.key] == StoredOutput(158, BYTES[158:] + b"xy", 258)
 
 
 async def test_a_large_output_in_small_chunks(make: Make) -> None:
@@ -129,9 +129,9 @@ async def test_a_large_output_in_small_chunks(make: Make) -> None:
 async def test_reads_the_ends_of_many_outputs(history: History) -> None:
     runs = [ran("a", T0 + n, node=node) for n in range(5) for node in ("n1", "n2")]
     await history.write(runs[1:], [piece(run, 0, b"%d" % n * 10) for n, run in enumerate(runs)])
-    found = await history.outputs([run.key for run in runs], tail=4)
+    found = await history.read_tails([run.key for run in runs], tail=4)
     assert found == {run.key: StoredOutput(6, b"%d" % n * 4, 10) for n, run in enumerate(runs)}
-    nothing = await history.outputs([runs[0].key], tail=0)
+    nothing = await history.read_tails([runs[0].key], tail=0)
     assert nothing == {runs[0].key: StoredOutput(10, b"", 10)}
 
 
@@ -141,8 +141,8 @@ async def test_output_is_deleted_with_its_execution(history: History) -> None:
     await history.write([RUN, other], [piece(run, 0, b"text") for run in (RUN, other, going)])
     assert await history.delete("a", until=T0) == 1
     assert await read(history) == (0, b"", 0)
-    assert (await history.output(*other.key)).data == b"text"
-    assert (await history.output(*going.key)).data == b"text", "the run has not ended yet"
+    assert (await history.read_output(*other.key)).data == b"text"
+    assert (await history.read_output(*going.key)).data == b"text", "the run has not ended yet"
 
 
 async def test_output_that_arrives_after_its_execution_was_deleted(history: History) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.model.runs.execution import State
 from dkronpy.storage.history.contract import StoredOutput
 from tests.integration.storage.history.conftest import T0, piece, ran
@@ -23,13 +23,13 @@ REPLACED = StoredOutput(30, NOTE, 30 + len(NOTE))
 async def check(history: History) -> None:
     """Check that only the text is left, wherever one reads."""
     for offset in (0, 5, 30, -1000, -len(NOTE)):
-        assert await history.output(*RUN.key, offset=offset) == REPLACED
-    assert await history.output(*RUN.key, offset=30, limit=6) == StoredOutput(30, b"Output", REPLACED.size)
-    assert await history.output(*RUN.key, offset=37, limit=2) == StoredOutput(37, b"in", REPLACED.size)
-    assert await history.output(*RUN.key, offset=-6) == StoredOutput(40, b"syslog", REPLACED.size)
-    assert await history.output(*RUN.key, offset=REPLACED.size) == StoredOutput(REPLACED.size, b"", REPLACED.size)
-    assert await history.outputs([RUN.key], tail=6) == {RUN.key: StoredOutput(40, b"syslog", REPLACED.size)}
-    assert await history.outputs([RUN.key, OTHER.key], tail=1 << 20) == {
+        assert await history.read_output(*RUN.key, offset=offset) == REPLACED
+    assert await history.read_output(*RUN.key, offset=30, limit=6) == StoredOutput(30, b"Output", REPLACED.size)
+    assert await history.read_output(*RUN.key, offset=37, limit=2) == StoredOutput(37, b"in", REPLACED.size)
+    assert await history.read_output(*RUN.key, offset=-6) == StoredOutput(40, b"syslog", REPLACED.size)
+    assert await history.read_output(*RUN.key, offset=REPLACED.size) == StoredOutput(REPLACED.size, b"", REPLACED.size)
+    assert await history.read_tails([RUN.key], tail=6) == {RUN.key: StoredOutput(40, b"syslog", REPLACED.size)}
+    assert await history.read_tails([RUN.key, OTHER.key], tail=1 << 20) == {
         RUN.key: REPLACED,
         OTHER.key: StoredOutput(0, b"mine", 4),
     }
@@ -41,7 +41,7 @@ async def test_replaces_the_output_for_good(make: Make) -> None:
 
 
 async def test_replaces_the_output_where_all_output_is_kept(make_database: Make) -> None:
-    await check_replacing(make_database, NO_LIMIT)
+    await check_replacing(make_database, UNLIMITED_AGE_OR_SIZE)
 
 
 async def check_replacing(make: Make, limit: int) -> None:
@@ -64,14 +64,14 @@ async def test_keeps_output_that_was_not_expected(history: History) -> None:
     await history.replace_output(*RUN.key, NOTE, size=29)
     await history.replace_output(*RUN.key, NOTE, size=0)
     await history.replace_output(*OTHER.key, NOTE, size=0)
-    assert await history.output(*RUN.key) == StoredOutput(0, DATA, 30)
-    assert await history.output(*OTHER.key) == StoredOutput(0, b"", 0)
+    assert await history.read_output(*RUN.key) == StoredOutput(0, DATA, 30)
+    assert await history.read_output(*OTHER.key) == StoredOutput(0, b"", 0)
 
 
 async def test_a_deleted_run_leaves_nothing_behind(history: History) -> None:
     await history.write([RUN], [piece(RUN, 0, DATA)])
     await history.replace_output(*RUN.key, NOTE, size=30)
     await history.delete("a", until=T0)
-    assert await history.output(*RUN.key) == StoredOutput(0, b"", 0)
+    assert await history.read_output(*RUN.key) == StoredOutput(0, b"", 0)
     await history.write([ran("a", T0, State.FAILED)], [piece(RUN, 0, b"new")])
-    assert await history.output(*RUN.key) == StoredOutput(0, b"new", 3)
+    assert await history.read_output(*RUN.key) == StoredOutput(0, b"new", 3)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.core.model.retention import Kept, limits
+from dkronpy.core.model.retention import JobRetention, retention_overrides
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.values.fields import validated
-from dkronpy.storage.history.contract import NONE_OWN, DayCount, History, Query, Retention
+from dkronpy.core.values.fields import parse_document
+from dkronpy.storage.history.contract import NO_OVERRIDES, DayCount, ExecutionQuery, History, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 if TYPE_CHECKING:
@@ -18,20 +18,20 @@ if TYPE_CHECKING:
     from tests.integration.storage.history.conftest import Make
 
 NOW = T0 + DAY
-UNLIMITED = validated(Kept, dict.fromkeys(("count", "age", "size", "failed_count", "failed_age"), "none"))
+UNLIMITED = parse_document(JobRetention, dict.fromkeys(("count", "age", "size", "failed_count", "failed_age"), "none"))
 
 
 async def prune(
     history: History,
-    retention: int | Retention = 1000,
-    own: Mapping[str, Retention] = NONE_OWN,
+    retention: int | RetentionPolicy = 1000,
+    own: Mapping[str, RetentionPolicy] = NO_OVERRIDES,
     age: int | None = None,
     batch: int = 1000,
 ) -> int:
     """Prune until nothing is left to do, and return the number of batches."""
-    default = Retention(retention, age) if isinstance(retention, int) else retention
+    default = RetentionPolicy(retention, age) if isinstance(retention, int) else retention
     batches = 1
-    while await history.prune(default, own=own, now=NOW, batch=batch):
+    while await history.prune(default, overrides=own, now=NOW, batch=batch):
         batches += 1
         assert batches < 10_000, "pruning never ends"
     return batches
@@ -39,7 +39,7 @@ async def prune(
 
 async def kept(history: History, job: str) -> list[int]:
     """Return the job's groups, relative to T0."""
-    return [e.group - T0 for e in (await history.query(Query(job=job), limit=10_000)).executions]
+    return [e.group - T0 for e in (await history.query(ExecutionQuery(job=job), limit=10_000)).executions]
 
 
 def summary(first: int, last: int, count: int, reason: str = "overlap", state: State = State.SKIPPED) -> Execution:
@@ -53,7 +53,7 @@ def gist(execution: Execution) -> tuple[int, int, int, str, str]:
 
 
 async def gists(history: History, job: str = "a") -> list[tuple[int, int, int, str, str]]:
-    return [gist(e) for e in (await history.query(Query(job=job), limit=10_000)).executions]
+    return [gist(e) for e in (await history.query(ExecutionQuery(job=job), limit=10_000)).executions]
 
 
 async def test_keeps_the_newest_groups_of_each_job(history: History) -> None:
@@ -69,7 +69,7 @@ async def test_keeps_the_newest_groups_of_each_job(history: History) -> None:
     await prune(history, 3)
     assert await kept(history, "b") == [19, 18, 17]
     await prune(history, 0)
-    assert await history.count(Query()) == 0
+    assert await history.count(ExecutionQuery()) == 0
 
 
 async def test_limits_count_groups_not_executions(history: History) -> None:
@@ -78,7 +78,7 @@ async def test_limits_count_groups_not_executions(history: History) -> None:
     await history.write(runs, [piece(run, 0, b"x") for run in runs])
     await prune(history, 2)
     assert await kept(history, "a") == [4] * 6 + [3] * 6
-    found = await history.outputs([run.key for run in runs], tail=1)
+    found = await history.read_tails([run.key for run in runs], tail=1)
     assert [key[1] - T0 for key, output in found.items() if output.data] == [3] * 6 + [4] * 6
 
 
@@ -87,14 +87,14 @@ async def test_prunes_in_small_batches(history: History) -> None:
     await history.write([ran(f"job{n}", T0) for n in range(30)], [])
     assert await prune(history, 5, batch=4) >= 45 // 4
     assert await kept(history, "a") == [n for n in range(19, 14, -1) for _ in range(3)]
-    assert await history.count(Query()) == 45
+    assert await history.count(ExecutionQuery()) == 45
 
 
 async def test_runs_and_skipped_fires_have_separate_limits(history: History) -> None:
     await history.write([ran("a", T0 + 2 * n) for n in range(6)], [])
     await history.write([idle("a", T0 + 2 * n + 1, f"reason{n}") for n in range(6)], [])
     await prune(history, 4)
-    assert await history.count(Query(states=frozenset({State.SUCCESS}))) == 4
+    assert await history.count(ExecutionQuery(states=frozenset({State.SUCCESS}))) == 4
     # The reasons differ, so nothing can be merged.
     assert await kept(history, "a") == [11, 10, 9, 8, 7, 6, 5, 4, 3, 1]
 
@@ -126,7 +126,7 @@ async def test_only_fires_with_the_same_reason_and_state_are_merged(history: His
         (3, 4, 2, "paused", "skipped"),
         (0, 2, 3, "overlap", "skipped"),
     ]
-    assert await history.count(Query(states=frozenset({State.SKIPPED}))) == 3
+    assert await history.count(ExecutionQuery(states=frozenset({State.SKIPPED}))) == 3
 
 
 async def test_fires_are_not_merged_across_a_run_until_it_is_pruned(history: History) -> None:
@@ -235,7 +235,10 @@ async def test_prunes_by_age(history: History) -> None:
     await prune(history, age=DAY)
     assert await kept(history, "a") == [2, 1]
     assert await kept(history, "b") == [-DAY]
-    assert await history.stats(2, today="2023-11-15") == [DayCount("2023-11-14", 3, 0), DayCount("2023-11-15", 0, 1)]
+    assert await history.daily_counts(2, today="2023-11-15") == [
+        DayCount("2023-11-14", 3, 0),
+        DayCount("2023-11-15", 0, 1),
+    ]
 
 
 async def test_prunes_by_age_in_small_batches(history: History) -> None:
@@ -243,7 +246,7 @@ async def test_prunes_by_age_in_small_batches(history: History) -> None:
     await history.write(runs, [piece(run, 0, b"x") for run in runs])
     assert await prune(history, age=DAY - SECOND - 9, batch=5) == 4
     assert await kept(history, "a") == [11, 11, 10, 10, 9, 9]
-    assert sum(len(output.data) for output in (await history.outputs([r.key for r in runs], tail=9)).values()) == 6
+    assert sum(len(output.data) for output in (await history.read_tails([r.key for r in runs], tail=9)).values()) == 6
 
 
 async def test_a_merged_record_is_as_old_as_its_newest_fire(history: History) -> None:
@@ -308,44 +311,44 @@ async def test_prunes_records_written_before_a_restart(make: Make) -> None:
 async def test_failures_have_their_own_limits(history: History) -> None:
     runs = [ran("a", T0 + n, State.FAILED if n % 2 else State.SUCCESS) for n in range(20)]
     await history.write(runs, [])
-    await prune(history, Retention(4, failed_count=6))
+    await prune(history, RetentionPolicy(4, failed_count=6))
     assert await kept(history, "a") == [19, 18, 17, 16, 15, 13, 11, 9]
-    await prune(history, Retention(age=DAY - SECOND - 18, failed_age=DAY - SECOND - 12))
+    await prune(history, RetentionPolicy(age=DAY - SECOND - 18, failed_age=DAY - SECOND - 12))
     assert await kept(history, "a") == [19, 18, 17, 15, 13]
-    await prune(history, Retention(3))
+    await prune(history, RetentionPolicy(3))
     assert await kept(history, "a") == [19, 18, 17]
 
 
 async def test_prunes_by_size(history: History) -> None:
     await history.write([ran("a", T0 + n, output_size=100 if n < 18 else 0) for n in range(20)], [])
     await history.write([ran("b", T0 + n, output_size=10_000_000) for n in range(3)], [])
-    await prune(history, Retention(size=550))
+    await prune(history, RetentionPolicy(size=550))
     assert await kept(history, "a") == [19, 18, 17, 16, 15, 14, 13]
     assert await kept(history, "b") == [2]
 
 
 async def test_a_job_can_have_its_own_limits(history: History) -> None:
     await history.write([ran(job, T0 + n) for job in ("a", "a-b", "b") for n in range(9)], [])
-    await prune(history, Retention(6), {"a": Retention(2), "b": Retention(9)})
+    await prune(history, RetentionPolicy(6), {"a": RetentionPolicy(2), "b": RetentionPolicy(9)})
     assert [await kept(history, job) for job in ("a", "a-b", "b")] == [
         [8, 7],
         [8, 7, 6, 5, 4, 3],
         list(range(8, -1, -1)),
     ]
-    await prune(history, Retention(6), {"a-b": Retention(1)})
+    await prune(history, RetentionPolicy(6), {"a-b": RetentionPolicy(1)})
     assert [await kept(history, job) for job in ("a", "a-b", "b")] == [[8, 7], [8], [8, 7, 6, 5, 4, 3]]
 
 
 async def test_a_job_can_have_no_limits(history: History) -> None:
     states = [State.SUCCESS, State.FAILED]
     await history.write([ran("a", T0 + n, states[n % 2], output_size=100) for n in range(9)], [])
-    await prune(history, Retention(1, 1, 1, 1, 1), {"a": Retention(**limits(UNLIMITED))})
+    await prune(history, RetentionPolicy(1, 1, 1, 1, 1), {"a": RetentionPolicy(**retention_overrides(UNLIMITED))})
     assert len(await kept(history, "a")) == 9
 
 
 async def test_executions_are_pruned_as_soon_as_they_expire(history: History) -> None:
     await history.write([ran("a", T0 + n) for n in range(5)], [])
     for late in range(5):
-        while await history.prune(Retention(age=DAY), now=T0 + DAY + SECOND + late):
+        while await history.prune(RetentionPolicy(age=DAY), now=T0 + DAY + SECOND + late):
             pass
         assert await kept(history, "a") == list(range(4, late - 1, -1))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import History, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History
 from tests.integration.storage.history.conftest import SECOND, T0, idle, ran
 
 
@@ -14,9 +14,9 @@ async def test_records_of_skipped_fires_can_be_replaced_and_deleted(history: His
     shorter = idle("a", T0 + 500 * SECOND, "outside_window", State.MISSED, last=T0 + 600 * SECOND, count=101)
     await history.write([kept, other, *missed, joined], [])
     await history.rewrite("a", {**{record.key: None for record in missed}, joined.key: shorter})
-    assert (await history.query(Query(job="a"), limit=500)).executions == (shorter, kept)
-    assert (await history.query(Query(job="b"))).executions == (other,)
-    assert await history.count(Query()) == 3
+    assert (await history.query(ExecutionQuery(job="a"), limit=500)).executions == (shorter, kept)
+    assert (await history.query(ExecutionQuery(job="b"))).executions == (other,)
+    assert await history.count(ExecutionQuery()) == 3
     again = ran("a", T0 + 5 * SECOND)
     await history.write([again, missed[7]], [])
-    assert await history.count(Query(job="a")) == 4
+    assert await history.count(ExecutionQuery(job="a")) == 4

@@ -12,7 +12,7 @@ import asyncmy
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, Origin, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, State, Trigger, TriggerOrigin
 from dkronpy.storage.history.mysql.history import MysqlHistory
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from dkronpy.storage.history.sqlite.history import SqliteHistory
@@ -62,7 +62,7 @@ RUNS = [
     ran("a", T0 + 2 * SECOND, started=T0 + 2 * SECOND + 250_000_000, exit_code=0, output_size=4),
     ran(
         "a", T0 + SECOND, State.FAILED, node="", attempt=2, trigger=Trigger.MANUAL, exit_code=3, started=T0 + SECOND,
-        finished=T0 + 91 * SECOND, error="a NUL: \0", origin=Origin(by="ann", type="deploy"), reported="u-1",
+        finished=T0 + 91 * SECOND, error="a NUL: \0", origin=TriggerOrigin(by="ann", type="deploy"), reported="u-1",
     ),
     idle("a", T0),
 ]  # fmt: skip
@@ -168,7 +168,7 @@ async def test_a_database_that_rejects_views(caplog: pytest.LogCaptureFixture) -
     with caplog.at_level(logging.WARNING):
         await history.open()
     await history.write(RUNS, [piece(RUNS[0], 0, b"text")])
-    assert await history.find("u-1") == [RUNS[1]]
+    assert await history.find_by_external_id("u-1") == [RUNS[1]]
     await history.close()
     (line,) = caplog.messages
     assert "no view `runs`" in line
@@ -184,5 +184,5 @@ async def test_a_history_of_an_older_release_gets_the_view(tmp_path: Path) -> No
     await history.close()
     await history.open()
     assert await rows(history, "SELECT count(*) FROM runs") == [(3,)]
-    assert await history.find("u-1") == []
+    assert await history.find_by_external_id("u-1") == []
     await history.close()

@@ -6,8 +6,8 @@ from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.core.model.runs.execution import State, Trigger
-from dkronpy.storage.history.contract import Query
-from dkronpy.storage.history.search import Criteria, search
+from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.search import SearchCriteria, search
 from tests.integration.storage.history.conftest import SECOND, T0, piece, ran
 
 if TYPE_CHECKING:
@@ -16,13 +16,20 @@ if TYPE_CHECKING:
     from dkronpy.storage.history.contract import History
 
 
-async def groups(history: History, query: Query | None = None, *, limit: int = 7, **criteria: Any) -> list[int]:
+async def groups(
+    history: History, query: ExecutionQuery | None = None, *, limit: int = 7, **criteria: Any
+) -> list[int]:
     """Return the groups found, over all pages."""
     found: list[int] = []
     cursor, pages = None, 0
     while True:
         page = await search(
-            history, query or Query(), Criteria(**criteria), limit=limit, cursor=cursor, patience=pages % 2 * 10
+            history,
+            query or ExecutionQuery(),
+            SearchCriteria(**criteria),
+            limit=limit,
+            cursor=cursor,
+            timeout_seconds=pages % 2 * 10,
         )
         assert len(page.executions) <= limit
         found += [execution.group - T0 for execution in page.executions]
@@ -51,15 +58,15 @@ async def test_search_criteria(history: History) -> None:
     assert await groups(history) == everything
     assert await groups(history, exit_codes=frozenset({2})) == [n for n in everything if n % 3 == 2]
     assert await groups(history, triggers=frozenset({"manual"})) == [n for n in everything if n % 3 == 1]
-    some = Query(jobs=frozenset({"a-b", "none"}))
+    some = ExecutionQuery(jobs=frozenset({"a-b", "none"}))
     assert await groups(history, some, text="über Straße") == [n for n in everything if n % 10 == 5]
-    assert await groups(history, Query(jobs=frozenset()), text="über") == []
+    assert await groups(history, ExecutionQuery(jobs=frozenset()), text="über") == []
     assert await groups(history, text="über Straße 100%\n") == [n for n in everything if n % 5 == 0]
     assert await groups(history, text="ÜBER") == []
     assert await groups(history, text="%_") == []
-    both = await groups(history, Query(job="a", node="n2"), text="Straße", exit_codes=frozenset({0, 2}))
+    both = await groups(history, ExecutionQuery(job="a", node="n2"), text="Straße", exit_codes=frozenset({0, 2}))
     assert both == [n for n in everything if n % 5 == 0 and n % 4 == 2 and n % 3 != 1]
-    failed = Query(states=frozenset({State.FAILED}), since=T0 + 10, until=T0 + 20)
+    failed = ExecutionQuery(states=frozenset({State.FAILED}), since=T0 + 10, until=T0 + 20)
     assert await groups(history, failed, text="line 1") == [n for n in range(20, 9, -1) if n % 3 and n != 20]
 
 
@@ -95,11 +102,16 @@ async def test_search_examines_a_few_executions_per_call(history: History, monke
     large = ran("a", T0 + 9, node="n1", output_size=40_000)
     await history.write([*runs, large], [piece(run, 0, b"some text") for run in runs[::2]])
     await history.write([], [piece(large, 0, b"x" * 39_995 + b" text")])
-    for query in (Query(), Query(job="a"), Query(node="n1"), Query(states=frozenset({State.LOST, State.SUCCESS}))):
+    for query in (
+        ExecutionQuery(),
+        ExecutionQuery(job="a"),
+        ExecutionQuery(node="n1"),
+        ExecutionQuery(states=frozenset({State.LOST, State.SUCCESS})),
+    ):
         expected = [e for e in (await history.query(query)).executions if e in runs[::2] or e == large]
         assert await groups(history, query, text="text", limit=2) == [e.group - T0 for e in expected]
         assert await groups(history, query, text="texts") == []
-    assert await groups(history, Query(states=frozenset()), text="text") == []
+    assert await groups(history, ExecutionQuery(states=frozenset()), text="text") == []
 
 
 async def test_search_includes_running_executions(history: History) -> None:

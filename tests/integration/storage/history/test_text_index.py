@@ -12,10 +12,16 @@ from unittest.mock import AsyncMock
 import pytest
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import Position, Query, Retention, decode_cursor, encode_position
+from dkronpy.storage.history.contract import (
+    ExecutionQuery,
+    PagePosition,
+    RetentionPolicy,
+    decode_cursor,
+    encode_position,
+)
 from dkronpy.storage.history.output import store_chunks
 from dkronpy.storage.history.recording import write_executions
-from dkronpy.storage.history.search import Criteria, filtered, search
+from dkronpy.storage.history.search import SearchCriteria, filter_executions, search
 from dkronpy.storage.history.sql.tables import SqlTables
 from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _run_without_loop
 from dkronpy.storage.history.text import Needle
@@ -42,9 +48,9 @@ def kind(request: pytest.FixtureRequest) -> Iterator[Any]:
 async def history(kind: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[History]:
     """Return a history whose blocks are small, so that a few runs fill many of them."""
     for module, name, value in (
-        ("indexed_tables", "BLOCK", 3),
-        ("indexed_tables", "STEP", 12),
-        ("indexed_tables", "AT_ONCE", 4),
+        ("indexed_tables", "MIN_BLOCK_RUNS", 3),
+        ("indexed_tables", "RUNS_PER_TRANSACTION", 12),
+        ("indexed_tables", "BLOCKS_PER_SEARCH", 4),
         ("tables", "_MAX_SCANNED_EXECUTIONS", 5),
         ("tables", "_MAX_SCANNED_SPANS", 2),
     ):
@@ -54,26 +60,32 @@ async def history(kind: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[
 
 
 async def index(history: History) -> None:
-    while await history.index():
+    while await history.update_text_index():
         pass
 
 
-async def found(history: History, query: Query, text: str, limit: int, *, ignore_case: bool = False) -> list[Execution]:
+async def found(
+    history: History, query: ExecutionQuery, text: str, limit: int, *, ignore_case: bool = False
+) -> list[Execution]:
     """Return what a search finds over all pages. Only the first has no cursor, and so uses no index."""
     executions: list[Execution] = []
     cursor = None
     while True:
-        page = await search(history, query, Criteria(text=text, ignore_case=ignore_case), limit=limit, cursor=cursor)
+        page = await search(
+            history, query, SearchCriteria(text=text, ignore_case=ignore_case), limit=limit, cursor=cursor
+        )
         executions += page.executions
         cursor = page.cursor
         if cursor is None:
             return executions
 
 
-async def expected(history: History, query: Query, text: str, *, ignore_case: bool = False) -> list[Execution]:
+async def expected(history: History, query: ExecutionQuery, text: str, *, ignore_case: bool = False) -> list[Execution]:
     """Return the executions that match, checked one by one."""
-    return await filtered(
-        history, (await history.query(query, limit=10_000)).executions, Criteria(text=text, ignore_case=ignore_case)
+    return await filter_executions(
+        history,
+        (await history.query(query, limit=10_000)).executions,
+        SearchCriteria(text=text, ignore_case=ignore_case),
     )
 
 
@@ -115,16 +127,16 @@ async def test_finds_what_a_plain_search_finds(history: History, seed: int) -> N
         if rng.random() < 0.1:
             await history.delete(rng.choice("ab"), until=T0 + rng.randrange(20))
         if rng.random() < 0.1:
-            await history.prune(Retention(count=rng.randrange(20, 60)), now=T0)
+            await history.prune(RetentionPolicy(count=rng.randrange(20, 60)), now=T0)
         for chunk in chunks[:3]:
-            query = Query(
+            query = ExecutionQuery(
                 job=rng.choice((None, chunk.job)),
                 states=rng.choice((None, None, frozenset({State.FAILED}))),
                 since=rng.choice((None, T0 + 10)),
                 until=rng.choice((None, T0 + 40)),
                 jobs=rng.choice((None, frozenset({"b", "c"}))),
             )
-            for wanted, text in product((Query(), query), (part_of(rng, chunk.data), "Error")):
+            for wanted, text in product((ExecutionQuery(), query), (part_of(rng, chunk.data), "Error")):
                 assert await found(history, wanted, text, 3) == await expected(history, wanted, text), (step, text)
             other = part_of(rng, chunk.data).swapcase()
             matches = await found(history, query, other, 3, ignore_case=True)
@@ -137,11 +149,11 @@ async def test_cursors_tell_nothing_of_the_runs_of_other_jobs(history: History) 
     rare = [ran("rare", T0 + n, output_size=4) for n in range(7, 300, 97)]
     await history.write([*runs, *rare], [piece(run, 0, b"%4d" % (run.group - T0)) for run in (*runs, *rare)])
     await index(history)
-    for query in (Query(jobs=frozenset({"rare"})), Query(job="rare")):
+    for query in (ExecutionQuery(jobs=frozenset({"rare"})), ExecutionQuery(job="rare")):
         cursor, places = None, []
         while cursor is not None or not places:
-            page = await history.suspects(
-                query, Needle(b" 104"), cursor=cursor or encode_position(Position(T0 + 400, 1, "", ""))
+            page = await history.find_text_candidates(
+                query, Needle(b" 104"), cursor=cursor or encode_position(PagePosition(T0 + 400, 1, "", ""))
             )
             cursor = page.cursor
             places.append(cursor and decode_cursor(cursor).group - T0)
@@ -164,14 +176,14 @@ async def test_the_index_shrinks_with_the_history(history: History) -> None:
     assert full > 50
     await history.delete("often", until=T0 + 240)
     for _ in range(20):
-        await history.index()
+        await history.update_text_index()
     assert len(await blocks(history)) < full / 4
-    assert [run.group - T0 for run in await found(history, Query(), "90", 1)] == [90]
+    assert [run.group - T0 for run in await found(history, ExecutionQuery(), "90", 1)] == [90]
 
 
 async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 3)
-    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 6)
+    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.MIN_BLOCK_RUNS", 3)
+    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.RUNS_PER_TRANSACTION", 6)
     monkeypatch.setattr("dkronpy.storage.history.sql.tables._MAX_SCANNED_EXECUTIONS", 2)
     async with kind(10_000_000) as history:
         runs = [ran("a", T0 + n, output_size=500_000 if n == 1 else 5) for n in range(12)]
@@ -181,8 +193,8 @@ async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pyt
         words = [data for _, data in await blocks(history)]
         assert words[0] == b""
         assert {bytes(data) for data in words[1:] if data is not None} == {b" small "}
-        assert await found(history, Query(), "69998 69999", 5) == [runs[1]]
-        assert await found(history, Query(), "small", 5) == [run for run in reversed(runs) if run != runs[1]]
+        assert await found(history, ExecutionQuery(), "69998 69999", 5) == [runs[1]]
+        assert await found(history, ExecutionQuery(), "small", 5) == [run for run in reversed(runs) if run != runs[1]]
 
 
 async def test_what_an_older_release_writes_is_found(history: Any) -> None:
@@ -192,7 +204,7 @@ async def test_what_an_older_release_writes_is_found(history: Any) -> None:
     running, other = runs[3], runs[5]
     await history.write([run for run in runs if run != running], [piece(run, 0, b"early") for run in runs])
     await index(history)
-    assert await found(history, Query(), "early", 5) == [run for run in reversed(runs) if run != running]
+    assert await found(history, ExecutionQuery(), "early", 5) == [run for run in reversed(runs) if run != running]
 
     def older(work: Any) -> Any:
         if isinstance(history, SqliteHistory):
@@ -207,8 +219,8 @@ async def test_what_an_older_release_writes_is_found(history: Any) -> None:
         await history.close()
         await history.open()
     for _ in range(2):
-        assert await found(history, Query(), "early", 5) == runs[::-1]
-        assert await found(history, Query(), "early and", 5) == [other]
+        assert await found(history, ExecutionQuery(), "early", 5) == runs[::-1]
+        assert await found(history, ExecutionQuery(), "early and", 5) == [other]
         await index(history)
 
 
@@ -221,24 +233,24 @@ def released(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 async def test_indexes_the_history_of_a_release(released: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with sqlite(released) as history:
-        runs = (await history.query(Query())).executions
-        outputs = [(await history.output(*run.key)).data.decode(errors="ignore") for run in runs]
+        runs = (await history.query(ExecutionQuery())).executions
+        outputs = [(await history.read_output(*run.key)).data.decode(errors="ignore") for run in runs]
         texts = {text[place : place + 6] for text in outputs for place in range(0, len(text), 5)}
         assert len(texts) > 1
-        before = {text: await found(history, Query(), text, 3) for text in texts}
-        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 2)
-        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 1)
+        before = {text: await found(history, ExecutionQuery(), text, 3) for text in texts}
+        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.RUNS_PER_TRANSACTION", 2)
+        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.MIN_BLOCK_RUNS", 1)
         monkeypatch.setattr("dkronpy.storage.history.sql.tables._MAX_SCANNED_EXECUTIONS", 1)
         await index(history)
         assert await blocks(history)
-        assert {text: await found(history, Query(), text, 3) for text in texts} == before
+        assert {text: await found(history, ExecutionQuery(), text, 3) for text in texts} == before
 
 
 async def test_a_database_that_rejects_the_index(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(
-        "dkronpy.storage.history.postgresql.schema.WORDS", "CREATE TABLE output_words (); SELECT forbidden()"
+        "dkronpy.storage.history.postgresql.schema.TEXT_INDEX_SQL", "CREATE TABLE output_words (); SELECT forbidden()"
     )
     monkeypatch.setattr(InPostgres, "spare", [])
     with making(HISTORIES["postgresql"]) as opened:
@@ -246,6 +258,6 @@ async def test_a_database_that_rejects_the_index(
         async with opened() as history:
             run = ran("a", T0, output_size=4)
             await history.write([run], [piece(run, 0, b"text")])
-            assert not await history.index()
-            assert await found(history, Query(), "ex", 1) == [run]
+            assert not await history.update_text_index()
+            assert await found(history, ExecutionQuery(), "ex", 1) == [run]
     assert [record.message for record in caplog.records if "no index" in record.message]

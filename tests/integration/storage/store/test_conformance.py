@@ -13,17 +13,17 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from dkronpy.storage.store.contract import (
-    MAX_BYTES,
-    MAX_PARTS,
-    Compacted,
-    Conflict,
+    MAX_COMMIT_BYTES,
+    MAX_COMMIT_PARTS,
+    CommitTooLargeError,
+    CompactedError,
     Delete,
-    Entry,
-    Event,
     Guard,
     Put,
-    TooLarge,
-    Unavailable,
+    StoreConflictError,
+    StoreEntry,
+    StoreEvent,
+    StoreUnavailableError,
 )
 from tests.conftest import FULL
 
@@ -44,7 +44,7 @@ async def listed(store: Store, prefix: str, **options) -> list[str]:
 
 
 @asynccontextmanager
-async def watching(store: Store, prefix: str, revision: int) -> AsyncGenerator[AsyncGenerator[Sequence[Event]]]:
+async def watching(store: Store, prefix: str, revision: int) -> AsyncGenerator[AsyncGenerator[Sequence[StoreEvent]]]:
     """Open a watch, and close it after at most a minute."""
     watch = store.watch(prefix, revision)
     assert isinstance(watch, AsyncGenerator)
@@ -52,9 +52,9 @@ async def watching(store: Store, prefix: str, revision: int) -> AsyncGenerator[A
         yield watch
 
 
-async def watched(store: Store, prefix: str, revision: int, count: int) -> list[Event]:
+async def watched(store: Store, prefix: str, revision: int, count: int) -> list[StoreEvent]:
     """Return the first `count` events."""
-    events: list[Event] = []
+    events: list[StoreEvent] = []
     async with watching(store, prefix, revision) as watch:
         async for batch in watch:
             events += batch
@@ -66,21 +66,21 @@ async def watched(store: Store, prefix: str, revision: int, count: int) -> list[
 class TestCommit:
     async def test_puts_and_gets(self, store: Store) -> None:
         revision = await store.commit([], [Put("a", b"1"), Put("b", b"")])
-        assert await store.get("a") == Entry("a", b"1", revision)
-        assert await store.get("b") == Entry("b", b"", revision)
+        assert await store.get("a") == StoreEntry("a", b"1", revision)
+        assert await store.get("b") == StoreEntry("b", b"", revision)
         assert await store.get("c") is None
 
     async def test_gets_many_keys(self, store: Store) -> None:
         keys = [f"key{n}" for n in range(store.max_parts + 3)]
-        revision = await store.commit([], [Put(key, key.encode()) for key in keys[: MAX_PARTS - 1]])
+        revision = await store.commit([], [Put(key, key.encode()) for key in keys[: MAX_COMMIT_PARTS - 1]])
         last = await store.commit([], [Put(keys[-1], b"last")])
-        held = [Entry(key, key.encode(), revision) for key in keys[: MAX_PARTS - 1]]
-        absent = [None] * (len(keys) - MAX_PARTS)
-        assert list(await store.get_all(keys)) == [*held, *absent, Entry(keys[-1], b"last", last)]
+        held = [StoreEntry(key, key.encode(), revision) for key in keys[: MAX_COMMIT_PARTS - 1]]
+        absent = [None] * (len(keys) - MAX_COMMIT_PARTS)
+        assert list(await store.get_all(keys)) == [*held, *absent, StoreEntry(keys[-1], b"last", last)]
         assert list(await store.get_all([keys[-1], "absent", keys[-1]])) == [
-            Entry(keys[-1], b"last", last),
+            StoreEntry(keys[-1], b"last", last),
             None,
-            Entry(keys[-1], b"last", last),
+            StoreEntry(keys[-1], b"last", last),
         ]
         assert not await store.get_all([])
 
@@ -94,18 +94,18 @@ class TestCommit:
     async def test_other_keys_keep_their_revision(self, store: Store) -> None:
         first = await store.commit([], [Put("a", b"1")])
         await store.commit([], [Put("b", b"1")])
-        assert await store.get("a") == Entry("a", b"1", first)
+        assert await store.get("a") == StoreEntry("a", b"1", first)
 
     async def test_commits_if_the_guard_holds(self, store: Store) -> None:
         first = await store.commit([Guard("a", 0)], [Put("a", b"1")])
         second = await store.commit([Guard("a", first)], [Put("a", b"2")])
-        assert await store.get("a") == Entry("a", b"2", second)
+        assert await store.get("a") == StoreEntry("a", b"2", second)
 
     async def test_a_guard_can_name_another_key(self, store: Store) -> None:
         epoch = await store.commit([], [Put("epoch", b"")])
         await store.commit([Guard("epoch", epoch), Guard("other", 0)], [Put("a", b"1")])
         await store.commit([], [Put("epoch", b"")])
-        with pytest.raises(Conflict):
+        with pytest.raises(StoreConflictError):
             await store.commit([Guard("epoch", epoch)], [Put("a", b"2")])
 
     @pytest.mark.parametrize("wrong", [0, 1, -1])
@@ -113,7 +113,7 @@ class TestCommit:
         other = await store.commit([], [Put("other", b"")])
         right = await store.commit([], [Put("a", b"1"), Put("b", b"1")])
         revision = 0 if wrong == 0 else right + wrong
-        with pytest.raises(Conflict, match="b has changed") as caught:
+        with pytest.raises(StoreConflictError, match="b has changed") as caught:
             await store.commit(
                 [Guard("a", right), Guard("b", revision), Guard("c", 7)], [Put("a", b"2"), Put("c", b"2"), Delete("b")]
             )
@@ -127,7 +127,7 @@ class TestCommit:
     async def test_a_commit_may_have_only_guards(self, store: Store) -> None:
         revision = await store.commit([], [Put("a", b"1")])
         assert await store.commit([Guard("a", revision), Guard("b", 0)], []) >= revision
-        with pytest.raises(Conflict):
+        with pytest.raises(StoreConflictError):
             await store.commit([Guard("a", 0)], [])
 
     async def test_deletes_a_key(self, store: Store) -> None:
@@ -159,13 +159,13 @@ class TestCommit:
         revision = await first.commit([], [Put("a", b"1")])
         await first.close()
         await second.open()
-        assert await second.get("a") == Entry("a", b"1", revision)
+        assert await second.get("a") == StoreEntry("a", b"1", revision)
         await second.close()
 
     async def test_accepts_any_text_as_a_key(self, store: Store) -> None:
         revisions = {key: await store.commit([Guard(key, 0)], [Put(key, key.encode())]) for key in ODD_KEYS}
         for key, revision in revisions.items():
-            assert await store.get(key) == Entry(key, key.encode(), revision)
+            assert await store.get(key) == StoreEntry(key, key.encode(), revision)
         left = set(ODD_KEYS)
         for key, revision in revisions.items():
             await store.commit([Guard(key, revision)], [Delete(key)])
@@ -187,23 +187,23 @@ class TestCommit:
 
     async def test_accepts_the_largest_commit(self, store: Store) -> None:
         keys = [f"key{n:03}" for n in range(store.max_parts - 1)]
-        size = MAX_BYTES // len(keys) - 6
+        size = MAX_COMMIT_BYTES // len(keys) - 6
         revision = await store.commit([Guard("absent", 0)], [Put(key, b"x" * size) for key in keys])
         page = await store.list("key")
         assert [(e.key, len(e.value), e.revision) for e in page.entries] == [(key, size, revision) for key in keys]
 
     async def test_accepts_the_largest_value(self, store: Store) -> None:
-        value = random.Random(1).randbytes(MAX_BYTES - 1)
+        value = random.Random(1).randbytes(MAX_COMMIT_BYTES - 1)
         await store.commit([], [Put("a", value)])
         entry = await store.get("a")
         assert entry is not None
         assert entry.value == value
 
     async def test_rejects_a_commit_that_is_too_large(self, store: Store) -> None:
-        with pytest.raises(TooLarge, match=f"at most {store.max_parts} guards"):
+        with pytest.raises(CommitTooLargeError, match=f"at most {store.max_parts} guards"):
             await store.commit([Guard("a", 0)], [Put(f"{n}", b"") for n in range(store.max_parts)])
-        with pytest.raises(TooLarge, match=f"at most {MAX_BYTES} bytes"):
-            await store.commit([], [Put("a", b"x" * MAX_BYTES)])
+        with pytest.raises(CommitTooLargeError, match=f"at most {MAX_COMMIT_BYTES} bytes"):
+            await store.commit([], [Put("a", b"x" * MAX_COMMIT_BYTES)])
         assert await listed(store, "") == []
 
     async def test_rejects_a_key_named_twice(self, store: Store) -> None:
@@ -219,7 +219,7 @@ class TestConcurrency:
         )
         won = [n for n, result in enumerate(results) if isinstance(result, int)]
         assert len(won) == 1
-        assert sum(isinstance(result, Conflict) for result in results) == 49
+        assert sum(isinstance(result, StoreConflictError) for result in results) == 49
         assert await listed(store, "won/") == [f"won/{won[0]}"]
 
     async def test_a_conflict_does_not_affect_other_commits(self, store: Store) -> None:
@@ -229,7 +229,7 @@ class TestConcurrency:
             *(store.commit([Guard("taken", 0)] if n % 3 == 1 else [], [Put(f"k{n:02}", b"")]) for n in range(60)),
             return_exceptions=True,
         )
-        assert [isinstance(result, Conflict) for result in results] == [n % 3 == 1 for n in range(60)]
+        assert [isinstance(result, StoreConflictError) for result in results] == [n % 3 == 1 for n in range(60)]
         assert await listed(store, "k") == [f"k{n:02}" for n in range(60) if n % 3 != 1]
         assert len({result for result in results if isinstance(result, int)}) == 40
 
@@ -241,7 +241,7 @@ class TestConcurrency:
                     guard = Guard("counter", entry.revision if entry else 0)
                     try:
                         await store.commit([guard], [Put("counter", b"%d" % (int(entry.value if entry else 0) + 1))])
-                    except Conflict:
+                    except StoreConflictError:
                         continue
                     break
 
@@ -260,7 +260,7 @@ class TestConcurrency:
                 tasks[-1].cancel()
         results = await asyncio.gather(*tasks, return_exceptions=True)
         for n in range(1, 40, 2):  # a cancelled commit that is still under way now finds its key taken
-            with suppress(Conflict):
+            with suppress(StoreConflictError):
                 await store.commit([Guard(f"k{n}", 0)], [Put(f"k{n}", b"taken")])
         end = await store.commit([], [Put("end", b"")])
         entries = (await store.list("")).entries
@@ -319,7 +319,7 @@ class TestList:
         prefix."""
         count = 3000
         keys = [f"many/{n:05}/é" for n in range(count)]
-        batches = [keys[first : first + MAX_PARTS] for first in range(0, count, MAX_PARTS)]
+        batches = [keys[first : first + MAX_COMMIT_PARTS] for first in range(0, count, MAX_COMMIT_PARTS)]
         await store.commit([], [Put("mana", b""), Put("many0", b"")])
         for first in range(0, len(batches), 4):
             await asyncio.gather(
@@ -372,10 +372,10 @@ class TestWatch:
         first = await store.commit([], [Put("a", b"1"), Put("b", b"1")])
         second = await store.commit([], [Delete("a"), Put("b", b"2"), Delete("absent")])
         assert await watched(store, "", start, 4) == [
-            Event("a", b"1", first),
-            Event("b", b"1", first),
-            Event("a", None, second),
-            Event("b", b"2", second),
+            StoreEvent("a", b"1", first),
+            StoreEvent("b", b"1", first),
+            StoreEvent("a", None, second),
+            StoreEvent("b", b"2", second),
         ]
 
     async def test_starts_after_the_revision(self, store: Store) -> None:
@@ -390,7 +390,7 @@ class TestWatch:
         await asyncio.sleep(0.02)
         assert not following.done()
         revision = await store.commit([], [Put("a/1", b"x")])
-        assert await following == [Event("a/1", b"x", revision)]
+        assert await following == [StoreEvent("a/1", b"x", revision)]
 
     async def test_only_reports_the_prefix(self, store: Store) -> None:
         start = (await store.list("")).revision
@@ -500,12 +500,12 @@ class TestWatch:
         await store.open()
         try:
             events = await watched(store, "", old, 1)
-        except Compacted:
+        except CompactedError:
             pass
         else:
-            assert events == [Event("a", b"2", new)]
+            assert events == [StoreEvent("a", b"2", new)]
         newest = await store.commit([], [Put("a", b"3")])
-        assert await watched(store, "", new, 1) == [Event("a", b"3", newest)]
+        assert await watched(store, "", new, 1) == [StoreEvent("a", b"3", newest)]
         await store.close()
 
 
@@ -538,20 +538,20 @@ class TestClose:
         await asyncio.sleep(0)
         await store.close()
         await committing
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await asyncio.wait_for(following, 60)
         assert seen == ["last"]
 
     async def test_calls_fail_unless_the_store_is_open(self, connect: Callable[[], Store]) -> None:
         store = connect()
         for _ in range(2):
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.get("a")
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.list("")
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.commit([], [Put("a", b"")])
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await anext(store.watch("", 0))
             await store.open()
             await store.close()

@@ -14,7 +14,7 @@ from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import Settings
 from dkronpy.storage.store.consul import log as consul_log
 from dkronpy.storage.store.consul.store import ConsulStore
-from dkronpy.storage.store.contract import Delete, Guard, Put, StoreAccess, TooLarge, Unavailable
+from dkronpy.storage.store.contract import CommitTooLargeError, Delete, Guard, Put, StoreAccess, StoreUnavailableError
 from tests.support.certificates import make_certificates
 from tests.support.faults.store_faults import WITHIN, Follower, opened, soon
 from tests.support.processes import HOST, free_port
@@ -51,13 +51,13 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"Consul.*{first}: .*; {second}: "):
+    with pytest.raises(StoreUnavailableError, match=rf"Consul.*{first}: .*; {second}: "):
         await ConsulStore(StoreAccess([first, f"http://{second}/"])).open()
 
 
 async def test_rejects_an_old_version(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.store.consul.machines.OLDEST", (99, 0))
-    with pytest.raises(Unavailable, match=r"\d+\.\d+\.\d+.*99\.0"):
+    monkeypatch.setattr("dkronpy.storage.store.consul.endpoints.MIN_VERSION", (99, 0))
+    with pytest.raises(StoreUnavailableError, match=r"\d+\.\d+\.\d+.*99\.0"):
         await shared(Consul).store().open()
 
 
@@ -86,7 +86,7 @@ async def test_rejects_a_server_that_is_not_consul(answer: dict[str, Any], why: 
     await runner.setup()
     await web.TCPSite(runner, HOST, port := free_port()).start()
     try:
-        with pytest.raises(Unavailable, match=why):
+        with pytest.raises(StoreUnavailableError, match=why):
             await ConsulStore(StoreAccess([f"{HOST}:{port}"])).open()
     finally:
         await runner.cleanup()
@@ -115,7 +115,7 @@ async def test_splits_a_long_list_of_keys_into_requests() -> None:
     """Each control character in these keys takes six bytes."""
     async with opened(shared(Consul).store()) as store:
         revision = (await store.list("")).revision
-        with pytest.raises(TooLarge, match="524288 bytes"):
+        with pytest.raises(CommitTooLargeError, match="524288 bytes"):
             await store.commit([], [Put("\x01" * 290_000, b"")])
         assert (await store.list("")).revision == revision
 
@@ -166,7 +166,7 @@ class TestTokens:
 
     async def test_missing_and_wrong_tokens(self, consul: Consul) -> None:
         for token, why in (("", "Permission denied"), ("wrong", "ACL not found")):
-            with pytest.raises(Unavailable, match=why):
+            with pytest.raises(StoreUnavailableError, match=why):
                 await ConsulStore(StoreAccess([consul.address], password=token)).open()
 
     @pytest.mark.parametrize(
@@ -174,11 +174,11 @@ class TestTokens:
     )
     async def test_a_token_without_enough_permissions(self, consul: Consul, rules: str) -> None:
         token = self.token(consul, rules)
-        with pytest.raises(Unavailable, match="Permission denied"):
+        with pytest.raises(StoreUnavailableError, match="Permission denied"):
             await ConsulStore(StoreAccess([consul.address], password=token)).open()
         async with opened(ConsulStore(StoreAccess([consul.address], password=MASTER))) as store:
             await store.commit([], [Put("a", b"1")])
-        with pytest.raises(Unavailable, match="the token needs write"):
+        with pytest.raises(StoreUnavailableError, match="the token needs write"):
             await ConsulStore(StoreAccess([consul.address], password=token)).open()
 
     async def test_a_revoked_token(self, consul: Consul) -> None:
@@ -195,7 +195,7 @@ class TestTokens:
             async def refused() -> bool:
                 try:
                     await store.commit([], [Put("a", b"2")])
-                except Unavailable as error:
+                except StoreUnavailableError as error:
                     return "no such token" in str(error)
                 return False
 
@@ -212,14 +212,14 @@ class TestTokens:
                 ALL,
                 f'key{"_prefix" * (not hidden or hidden[-1] == "/")} "dkronpy/{hidden}" {{ policy = "deny" }}',
             )
-            with pytest.raises(Unavailable, match=r"denied.*'dkronpy/.*token.*write"):
+            with pytest.raises(StoreUnavailableError, match=r"denied.*'dkronpy/.*token.*write"):
                 await store.list("")
             if "keys/jobs/b".startswith(hidden):
-                with pytest.raises(Unavailable, match=r"denied.*'dkronpy/keys/jobs/b'.*token"):
+                with pytest.raises(StoreUnavailableError, match=r"denied.*'dkronpy/keys/jobs/b'.*token"):
                     await store.get("jobs/b")
-                with pytest.raises(Unavailable, match="Consul denied access to 'dkronpy/keys/jobs/b'"):
+                with pytest.raises(StoreUnavailableError, match="Consul denied access to 'dkronpy/keys/jobs/b'"):
                     await store.commit([], [Delete("jobs/b")])
-            with pytest.raises(Unavailable, match="Consul denied access"):
+            with pytest.raises(StoreUnavailableError, match="Consul denied access"):
                 await store.commit([], [Put("jobs/b", b"2")])
             self.allow(consul, ALL)
             assert [entry.key for entry in (await store.list("jobs/")).entries] == ["jobs/a", "jobs/b"]
@@ -229,18 +229,18 @@ class TestTokens:
     async def test_a_watch_waits_for_hidden_changes(self, consul: Consul, hidden: str) -> None:
         token = self.token(consul, ALL)
         async with (
-            opened(ConsulStore(StoreAccess([consul.address], password=token, patience=WITHIN))) as store,
+            opened(ConsulStore(StoreAccess([consul.address], password=token, resume_timeout=WITHIN))) as store,
             opened(ConsulStore(StoreAccess([consul.address], password=MASTER))) as other,
         ):
             follower = await Follower.of(store)
             await follower.reach(await other.commit([], [Put("a", b"1")]))
             self.allow(consul, ALL, f'key_prefix "dkronpy/{hidden}" {{ policy = "deny" }}')
-            with pytest.raises(Unavailable, match=r"write.*key_prefix 'dkronpy/'"):
+            with pytest.raises(StoreUnavailableError, match=r"write.*key_prefix 'dkronpy/'"):
                 await store.commit([], [Put("a", bytes(250_000))])
             for n in range(3):
                 await other.commit([], [Put("a", b"%d" % n * 250_000)])
             late = Follower(store, follower.start)
-            await asyncio.sleep(2 * consul_log.WAIT)  # time for mistakes
+            await asyncio.sleep(2 * consul_log.BLOCKING_QUERY_SECONDS)  # time for mistakes
             self.allow(consul, ALL)
             await follower.check(other)
             await late.check(other)
@@ -252,9 +252,9 @@ class TestTokens:
         async with opened(ConsulStore(StoreAccess([consul.address], password=token, timeout=1.0))) as store:
             self.allow(consul, 'key_prefix "dkronpy/" { policy = "deny" }')
             late = Follower(store, 0)
-            with pytest.raises(Unavailable, match="Consul denied access"):
+            with pytest.raises(StoreUnavailableError, match="Consul denied access"):
                 await store.list("")
-        with pytest.raises(Unavailable, match="the store is closed"):
+        with pytest.raises(StoreUnavailableError, match="the store is closed"):
             await late.task
 
     async def test_access_control_is_switched_on_under_a_running_server(self, tmp_path: Path) -> None:
@@ -267,7 +267,7 @@ class TestTokens:
                 consul.token = MASTER
                 await asyncio.to_thread(consul.start)
                 for ask in (store.get("a"), store.list(""), store.commit([], [Put("a", b"2")])):
-                    with pytest.raises(Unavailable, match="Consul denied access"):
+                    with pytest.raises(StoreUnavailableError, match="Consul denied access"):
                         await ask
                 policy = consul.call("PUT", "acl/policy", {"Name": "dkron", "Rules": ALL})
                 consul.call("PUT", f"acl/token/{ANONYMOUS}", {"Policies": [{"ID": policy["ID"]}]})
@@ -316,9 +316,9 @@ class TestTls:
             ),  # unknown authority
             ConsulStore(StoreAccess([consul.address], ca_file=ca)),
         ):
-            with pytest.raises(Unavailable, match=r"Consul.*(reached|answer|rejected)"):
+            with pytest.raises(StoreUnavailableError, match=r"Consul.*(reached|answer|rejected)"):
                 await wrong.open()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"TLS.*Consul \(.*none\.pem\)"):
+        with pytest.raises(StoreUnavailableError, match=r"TLS.*Consul \(.*none\.pem\)"):
             await ConsulStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

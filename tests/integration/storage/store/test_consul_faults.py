@@ -14,21 +14,21 @@ import pytest
 from aiohttp import web
 
 from dkronpy.storage.store.consul import log as consul_log
-from dkronpy.storage.store.consul.machines import MAX_CONNECTIONS
+from dkronpy.storage.store.consul.endpoints import MAX_CONNECTIONS
 from dkronpy.storage.store.consul.store import ConsulStore
 from dkronpy.storage.store.contract import (
-    Compacted,
+    CompactedError,
     Delete,
-    Entry,
-    Event,
     Guard,
-    OutcomeUnknown,
+    LeaseRenewal,
+    OutcomeUnknownError,
     Put,
-    Renewal,
     StoreAccess,
+    StoreEntry,
     StoreError,
-    StoreFull,
-    Unavailable,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from tests.conftest import sample
 from tests.support.faults.proxy import Proxy
@@ -49,7 +49,7 @@ pytestmark = pytest.mark.needs("consul")
 
 
 def connected(*machines: str, timeout: float = CALM) -> AbstractAsyncContextManager[Store]:
-    return opened(ConsulStore(StoreAccess(machines, timeout=timeout, patience=WITHIN)))
+    return opened(ConsulStore(StoreAccess(machines, timeout=timeout, resume_timeout=WITHIN)))
 
 
 def hasty(members: Sequence[Consul]) -> AbstractAsyncContextManager[Store]:
@@ -68,7 +68,7 @@ def consul() -> Consul:
 def kept(consul: Consul, folder: str) -> list[str]:
     """Return the keys of the log."""
     try:
-        return consul.call("GET", f"kv/{consul_log.ROOT}{folder}/?keys")
+        return consul.call("GET", f"kv/{consul_log.ROOT_PREFIX}{folder}/?keys")
     except OSError:  # there are none
         return []
 
@@ -76,17 +76,17 @@ def kept(consul: Consul, folder: str) -> list[str]:
 class TestLog:
     @pytest.fixture(autouse=True)
     def _small(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(consul_log, "FULL_ENTRIES", 5)
-        monkeypatch.setattr(consul_log, "KEPT", 3)
+        monkeypatch.setattr(consul_log, "MAX_SEGMENT_ENTRIES", 5)
+        monkeypatch.setattr(consul_log, "RETAINED_SEGMENTS", 3)
 
     async def test_is_trimmed(self, consul: Consul) -> None:
         async with connected(consul.address) as store:
             follower = await Follower.of(store)
             revisions = [await store.commit([], [Put("a", b"%d" % n)]) for n in range(60)]
             assert len(kept(consul, "log")) <= 3 * 7
-            with pytest.raises(Compacted):
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", revisions[30]))
-            assert (await anext(store.watch("", revisions[50])))[0] == Event("a", b"51", revisions[51])
+            assert (await anext(store.watch("", revisions[50])))[0] == StoreEvent("a", b"51", revisions[51])
             await follower.reach(revisions[-1])
             assert [event.revision for event in follower.events] == revisions
             await follower.stop()
@@ -138,17 +138,17 @@ class TestLog:
             start = (await store.list("")).revision
             revisions = [await store.commit([], [Put("a", b"%d" % n * 250_000)]) for n in range(2)]
             assert len(kept(consul, "large")) == 2
-            events: list[Event] = []
+            events: list[StoreEvent] = []
             watch = store.watch("", start)
             assert isinstance(watch, AsyncGenerator)
             async with asyncio.timeout(WITHIN), aclosing(watch):
                 while len(events) < 2:
                     events += await anext(watch)
-            assert events == [Event("a", b"%d" % n * 250_000, revisions[n]) for n in range(2)]
+            assert events == [StoreEvent("a", b"%d" % n * 250_000, revisions[n]) for n in range(2)]
             for _ in range(30):
                 await store.commit([], [Put("b", b"")])
             assert kept(consul, "large") == []
-            with pytest.raises(Compacted):
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", start))
 
 
@@ -184,7 +184,7 @@ async def test_a_full_disk(small_disk: Path) -> None:
                 while True:
                     file.write(bytes(4096))
             async with asyncio.timeout(WITHIN):
-                while not any(isinstance(outcome, StoreFull) for outcome in told.values()):
+                while not any(isinstance(outcome, StoreFullError) for outcome in told.values()):
                     key = f"k{len(told)}"
                     try:
                         told[key] = await store.commit([Guard(key, 0)], [Put(key, bytes(100_000))])
@@ -197,7 +197,7 @@ async def test_a_full_disk(small_disk: Path) -> None:
                 if isinstance(outcome, int):
                     assert entry is not None
                     assert entry.revision == outcome
-                elif not isinstance(outcome, OutcomeUnknown):
+                elif not isinstance(outcome, OutcomeUnknownError):
                     assert entry is None
 
 
@@ -232,11 +232,11 @@ async def test_a_rate_limit(consul: Consul, status: int, text: str) -> None:
         async with connected(address) as store:
             for n in range(5):
                 revision = await store.commit([Guard(f"{n}", 0)], [Put(f"{n}", b"")])
-                assert await store.get(f"{n}") == Entry(f"{n}", b"", revision)
+                assert await store.get(f"{n}") == StoreEntry(f"{n}", b"", revision)
             assert len((await store.list("")).entries) == 5
         async with connected(address, timeout=1.0) as store:
             rejected.append("/v1/txn")
-            with pytest.raises(Unavailable, match=r"limits requests.*rate limit.*'limits'"):
+            with pytest.raises(StoreUnavailableError, match=r"limits requests.*rate limit.*'limits'"):
                 await store.commit([], [Put("a", b"")])
 
 
@@ -280,11 +280,11 @@ class TestCluster:
                 while True:
                     try:
                         await store.commit([], [Put("a", b"")])
-                    except OutcomeUnknown:
+                    except OutcomeUnknownError:
                         continue
-                    except Unavailable:
+                    except StoreUnavailableError:
                         break
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.get("a")
             cluster[1].start()
             await soon(store)
@@ -300,7 +300,7 @@ async def test_a_renewal_does_not_wait_for_a_free_connection() -> None:
         proxy.delay(WITHIN, re.compile(b"keys/stuck"))
         stuck = [asyncio.create_task(store.commit([], [Put("stuck", b"")])) for _ in range(MAX_CONNECTIONS)]
         await eventually(all_in_use)
-        assert await store.commit([], [Renewal("lease", b"")]) > 0
+        assert await store.commit([], [LeaseRenewal("lease", b"")]) > 0
         assert not any(commit.done() for commit in stuck)
         proxy.cut()
         await asyncio.gather(*stuck, return_exceptions=True)

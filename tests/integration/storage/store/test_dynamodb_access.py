@@ -14,19 +14,19 @@ from botocore.exceptions import ClientError
 from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import Settings
 from dkronpy.storage.store.contract import (
-    Compacted,
+    CommitTooLargeError,
+    CompactedError,
     Delete,
-    Entry,
-    Event,
     Guard,
     Put,
     StoreAccess,
+    StoreEntry,
     StoreError,
-    TooLarge,
-    Unavailable,
+    StoreEvent,
+    StoreUnavailableError,
 )
-from dkronpy.storage.store.dynamodb.batch import MAX_KEY
-from dkronpy.storage.store.dynamodb.client import Place, message, parse_place
+from dkronpy.storage.store.dynamodb.batch import MAX_KEY_BYTES
+from dkronpy.storage.store.dynamodb.client import TableAddress, describe_error, parse_table_address
 from dkronpy.storage.store.dynamodb.store import DynamoDbStore
 from tests.support.certificates import equip, make_certificates
 from tests.support.faults.proxy import Proxy
@@ -75,14 +75,18 @@ async def test_opens_when_the_first_answers_are_slow(dynamodb: DynamoDb) -> None
 
 
 def test_regions_and_addresses() -> None:
-    assert parse_place("eu-west-1") == Place("eu-west-1", None, "dkron")
-    assert parse_place("us-gov-west-1/jobs") == Place("us-gov-west-1", None, "jobs")
-    assert parse_place("a:8000") == parse_place("http://a:8000/") == Place(None, "http://a:8000", "dkron")
-    assert parse_place("https://[::1]:8000/jobs") == Place(None, "https://[::1]:8000", "jobs")
+    assert parse_table_address("eu-west-1") == TableAddress("eu-west-1", None, "dkron")
+    assert parse_table_address("us-gov-west-1/jobs") == TableAddress("us-gov-west-1", None, "jobs")
+    assert (
+        parse_table_address("a:8000")
+        == parse_table_address("http://a:8000/")
+        == TableAddress(None, "http://a:8000", "dkron")
+    )
+    assert parse_table_address("https://[::1]:8000/jobs") == TableAddress(None, "https://[::1]:8000", "jobs")
     aws = "https://dynamodb.eu-west-1.amazonaws.com"
-    assert parse_place(f"{aws}/jobs") == Place("eu-west-1", aws, "jobs")
+    assert parse_table_address(f"{aws}/jobs") == TableAddress("eu-west-1", aws, "jobs")
     endpoint = "https://vpce-1.dynamodb.us-east-2.vpce.amazonaws.com"
-    assert parse_place(endpoint) == Place("us-east-2", endpoint, "dkron")
+    assert parse_table_address(endpoint) == TableAddress("us-east-2", endpoint, "dkron")
 
 
 def test_requires_one_address_and_a_complete_access_key() -> None:
@@ -97,7 +101,7 @@ def test_requires_one_address_and_a_complete_access_key() -> None:
 
 async def test_an_unreachable_server() -> None:
     machine = f"{HOST}:{free_port()}"
-    with pytest.raises(Unavailable, match=rf"http://{machine}/dkron.*connect"):
+    with pytest.raises(StoreUnavailableError, match=rf"http://{machine}/dkron.*connect"):
         await connected(machine).open()
 
 
@@ -133,7 +137,7 @@ class TestAccessKeys:
             async def rejected() -> bool:
                 try:
                     await store.get("a")
-                except Unavailable as error:
+                except StoreUnavailableError as error:
                     return "security token is invalid" in str(error)
                 return False
 
@@ -143,17 +147,17 @@ class TestAccessKeys:
             assert not caplog.records
             write_credentials(file, USER)
             await warned(store, caplog)
-            assert await store.get("a") == Entry("a", b"", revision)
+            assert await store.get("a") == StoreEntry("a", b"", revision)
             [record] = caplog.records
             assert "Partial credentials" in record.getMessage()
 
     @pytest.mark.usefixtures("file")
     async def test_a_missing_key(self, dynamodb: DynamoDb) -> None:
-        with pytest.raises(Unavailable, match=r"no credentials.*backend-username"):
+        with pytest.raises(StoreUnavailableError, match=r"no credentials.*backend-username"):
             await DynamoDbStore(StoreAccess([dynamodb.address])).open()
 
     async def test_an_unknown_key(self, dynamodb: DynamoDb) -> None:
-        with pytest.raises(Unavailable, match=r"token is invalid.*access key"):
+        with pytest.raises(StoreUnavailableError, match=r"token is invalid.*access key"):
             await connected(dynamodb.address, user="no-such-key").open()
 
 
@@ -176,7 +180,7 @@ async def warned(store: Store, caplog: pytest.LogCaptureFixture) -> None:
 
 def test_says_what_to_do_about_expired_credentials() -> None:
     answer = {"Error": {"Code": "ExpiredTokenException", "Message": "The security token is expired"}}
-    assert re.search(r"token is expired.*renew", message(ClientError(answer, "GetItem")))
+    assert re.search(r"token is expired.*renew", describe_error(ClientError(answer, "GetItem")))
 
 
 class TestTls:
@@ -214,13 +218,13 @@ class TestTls:
             async with opened(connected(machine, ca_file=ca, cert_file=certificate, key_file=key)) as store:
                 revision = await store.commit([], [Put("a", b"1")])
                 assert [event.revision for event in await anext(store.watch("", revision - 1))] == [revision]
-            with pytest.raises(Unavailable, match="SSL validation failed"):
+            with pytest.raises(StoreUnavailableError, match="SSL validation failed"):
                 await connected(machine, cert_file=certificate, key_file=key).open()
-            with pytest.raises(Unavailable, match="DynamoDB can't be used"):
+            with pytest.raises(StoreUnavailableError, match="DynamoDB can't be used"):
                 await connected(machine, ca_file=ca).open()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"TLS.*DynamoDB \(.*none\.pem\)"):
+        with pytest.raises(StoreUnavailableError, match=r"TLS.*DynamoDB \(.*none\.pem\)"):
             await connected("https://a:1", ca_file=tmp_path / "none.pem").open()
 
 
@@ -269,20 +273,20 @@ class TestTable:
         async with opened(connected(f"{dynamodb.address}/{name}")) as store:
             await store.commit([], [Put("a", b"")])
             dynamodb.call("DeleteTable", TableName=name)
-            with pytest.raises(Unavailable, match="non-existent table"):
+            with pytest.raises(StoreUnavailableError, match="non-existent table"):
                 await store.commit([], [Put("a", b"")])
-            with pytest.raises(Unavailable, match="non-existent table"):
+            with pytest.raises(StoreUnavailableError, match="non-existent table"):
                 await store.get("a")
 
 
 async def test_accepts_the_longest_key(dynamodb: DynamoDb) -> None:
     async with opened(dynamodb.store()) as store:
-        key = "é" * (MAX_KEY // 2)
+        key = "é" * (MAX_KEY_BYTES // 2)
         revision = await store.commit([Guard(key, 0)], [Put(key, b"1")])
         page = await store.list(key)
         assert [(entry.key, entry.revision) for entry in page.entries] == [(key, revision)]
         assert (await store.list("", after=key)).entries == ()
-        with pytest.raises(TooLarge, match=r"keys.*1000 bytes"):
+        with pytest.raises(CommitTooLargeError, match=r"keys.*1000 bytes"):
             await store.commit([], [Put(f"{key}x", b"1")])
 
 
@@ -291,7 +295,7 @@ class TestLog:
     def small(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Limit the log to eight transactions."""
         for module in ("batch", "table"):
-            monkeypatch.setattr(f"dkronpy.storage.store.dynamodb.{module}.RING", 8)
+            monkeypatch.setattr(f"dkronpy.storage.store.dynamodb.{module}.LOG_RING_SLOTS", 8)
 
     @pytest.mark.usefixtures("small")
     async def test_keeps_the_newest_transactions(self, dynamodb: DynamoDb) -> None:
@@ -299,14 +303,14 @@ class TestLog:
         async with opened(connected(f"{dynamodb.address}/{name}")) as store:
             revisions = [await store.commit([], [Put("a", b"%d" % n)]) for n in range(20)]
             for start in range(12, 19):
-                seen: list[Event] = []
+                seen: list[StoreEvent] = []
                 async for events in store.watch("", revisions[start]):
                     seen += events
                     if seen[-1].revision == revisions[-1]:
                         break
                 assert [event.revision for event in seen] == revisions[start + 1 :]
             for start in (0, 4, 11):  # the last one's transaction is gone, and it may have held more commits
-                with pytest.raises(Compacted):
+                with pytest.raises(CompactedError):
                     await anext(store.watch("", revisions[start]))
         logged = dynamodb.call("Scan", TableName=name)["Items"]
         assert sorted(item["p"]["S"] for item in logged) == ["head", "keys", *["log"] * 8]
@@ -325,12 +329,12 @@ class TestLog:
             for item in copy:
                 dynamodb.call("PutItem", TableName=name, Item=item)
             for watch in (following, store.watch("", last)):
-                with pytest.raises(Compacted, match="restored from a backup"):
+                with pytest.raises(CompactedError, match="restored from a backup"):
                     async for _ in watch:
                         pass
             assert [entry.revision for entry in (await store.list("")).entries] == [first]
             again = await store.commit([Guard("a", first)], [Put("a", b"3")])
-            assert await anext(store.watch("", first)) == [Event("a", b"3", again)]
+            assert await anext(store.watch("", first)) == [StoreEvent("a", b"3", again)]
 
     async def test_omits_deletions_of_absent_keys(self, dynamodb: DynamoDb) -> None:
         """Such deletions don't send a transaction either."""
@@ -338,7 +342,7 @@ class TestLog:
             first = await store.commit([], [Put("a", b"")])
             assert await store.commit([], [Delete("b"), Delete("c")]) == first
             second = await store.commit([], [Delete("a"), Delete("b")])
-            assert await anext(store.watch("", first)) == [Event("a", None, second)]
+            assert await anext(store.watch("", first)) == [StoreEvent("a", None, second)]
             assert await store.commit([], [Delete("a")]) == second
 
     async def test_commits_that_wait_together_share_a_transaction(self, dynamodb: DynamoDb) -> None:

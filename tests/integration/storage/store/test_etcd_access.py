@@ -11,8 +11,14 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import Settings
-from dkronpy.storage.store.contract import MAX_PARTS, Put, StoreAccess, TooLarge, Unavailable
-from dkronpy.storage.store.etcd.machines import Machines
+from dkronpy.storage.store.contract import (
+    MAX_COMMIT_PARTS,
+    CommitTooLargeError,
+    Put,
+    StoreAccess,
+    StoreUnavailableError,
+)
+from dkronpy.storage.store.etcd.endpoints import EtcdEndpoints
 from dkronpy.storage.store.etcd.store import EtcdStore
 from dkronpy.storage.store.monitored import MonitoredStore
 from tests.support.certificates import equip, make_certificates
@@ -42,7 +48,7 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"etcd.*{first}: .*; {second}: "):
+    with pytest.raises(StoreUnavailableError, match=rf"etcd.*{first}: .*; {second}: "):
         await EtcdStore(StoreAccess([first, f"http://{second}/"])).open()
 
 
@@ -59,47 +65,47 @@ async def test_a_unix_socket(tmp_path: Path) -> None:
 
 async def test_rejects_an_old_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Etcd(tmp_path) as etcd:
-        monkeypatch.setattr("dkronpy.storage.store.etcd.store.OLDEST", (4, 0))
-        with pytest.raises(Unavailable, match=r"3\.\d+\.\d+.*4\.0"):
+        monkeypatch.setattr("dkronpy.storage.store.etcd.store.MIN_VERSION", (4, 0))
+        with pytest.raises(StoreUnavailableError, match=r"3\.\d+\.\d+.*4\.0"):
             await etcd.store().open()
 
 
 async def test_an_etcd_that_takes_only_small_transactions(tmp_path: Path) -> None:
     with Etcd(tmp_path, "--max-txn-ops=64") as etcd:
         async with opened(etcd.store()) as store:
-            assert store.max_parts == MAX_PARTS
-            await store.commit([], [Put(f"k/{number}", b"") for number in range(MAX_PARTS)])
-            assert all(await store.get_all([f"k/{number % MAX_PARTS}" for number in range(200)]))
+            assert store.max_parts == MAX_COMMIT_PARTS
+            await store.commit([], [Put(f"k/{number}", b"") for number in range(MAX_COMMIT_PARTS)])
+            assert all(await store.get_all([f"k/{number % MAX_COMMIT_PARTS}" for number in range(200)]))
 
 
 async def test_an_etcd_that_takes_less_after_a_restart(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with Etcd(tmp_path) as etcd:
         async with opened(MonitoredStore(etcd.store())) as store:
             puts = [Put(f"k/{number}", b"") for number in range(store.max_parts)]
-            assert len(puts) > MAX_PARTS
+            assert len(puts) > MAX_COMMIT_PARTS
             await store.commit([], puts)
             etcd.kill()
             etcd._options = (*etcd._options, "--max-txn-ops=64")
             await asyncio.to_thread(etcd.start)
             await soon(store)
             for _ in range(2):
-                with pytest.raises(TooLarge):
+                with pytest.raises(CommitTooLargeError):
                     await store.commit([], puts)
-                assert store.max_parts == MAX_PARTS
-            await store.commit([], puts[:MAX_PARTS])
+                assert store.max_parts == MAX_COMMIT_PARTS
+            await store.commit([], puts[:MAX_COMMIT_PARTS])
             assert all(await store.get_all([put.key for put in puts]))
     assert caplog.text.count("--max-txn-ops=128") == 1
 
 
 async def test_an_etcd_that_does_not_answer_how_much_it_takes(tmp_path: Path) -> None:
     with Etcd(tmp_path) as etcd:
-        machines = Machines([etcd.address], StoreAccess([etcd.address], timeout=5.0), tls=False)
+        machines = EtcdEndpoints([etcd.address], StoreAccess([etcd.address], timeout=5.0), tls=False)
         connection = await machines.connection()
-        assert await connection.takes(128)
-        assert not await connection.takes(129)
+        assert await connection.accepts_operations(128)
+        assert not await connection.accepts_operations(129)
         etcd.pause()
         connection._seconds = 0.5
-        assert not await connection.takes(128)
+        assert not await connection.accepts_operations(128)
         etcd.resume()
         await machines.close()
 
@@ -154,12 +160,12 @@ class TestUsers:
     async def test_a_user_with_access_to_a_prefix(self, etcd: Etcd) -> None:
         store = EtcdStore(StoreAccess([etcd.address], user="user", password="secret"))
         await store.open()
-        assert store.max_parts > MAX_PARTS
+        assert store.max_parts > MAX_COMMIT_PARTS
         await store.commit([], [Put("mine/a", b"1")])
         assert await store.get("mine/a")
-        with pytest.raises(Unavailable, match="permission denied"):
+        with pytest.raises(StoreUnavailableError, match="permission denied"):
             await store.get("a")
-        with pytest.raises(Unavailable, match="permission denied"):
+        with pytest.raises(StoreUnavailableError, match="permission denied"):
             await store.commit([], [Put("a", b"1")])
         await store.close()
 
@@ -172,7 +178,7 @@ class TestUsers:
         ],
     )
     async def test_a_user_without_access(self, etcd: Etcd, user: str, password: str, why: str) -> None:
-        with pytest.raises(Unavailable, match=why):
+        with pytest.raises(StoreUnavailableError, match=why):
             await EtcdStore(StoreAccess([etcd.address], user=user, password=password)).open()
 
     async def test_gets_a_new_token_after_a_server_restart(self, etcd: Etcd) -> None:
@@ -218,7 +224,7 @@ class TestUsers:
             as_root(etcd, "auth/user/changepw", name="user", password="changed")
             assert await store.get("a") is None
             with pytest.raises(
-                Unavailable, match=r"authentication failed.*check backend-username and backend-password"
+                StoreUnavailableError, match=r"authentication failed.*check backend-username and backend-password"
             ):
                 await other.commit([], [Put("mine/a", b"")])
             async with opened(EtcdStore(StoreAccess([etcd.address], user="user", password="changed"))) as right:
@@ -247,7 +253,7 @@ class TestAuthentication:
     async def test_is_switched_on_for_a_store_without_a_user(self, etcd: Etcd) -> None:
         async with opened(etcd.store()) as store:
             etcd.call("auth/enable")
-            with pytest.raises(Unavailable, match=r"empty.*backend-username.*backend-password"):
+            with pytest.raises(StoreUnavailableError, match=r"empty.*backend-username.*backend-password"):
                 await store.commit([], [Put("a", b"")])
             as_root(etcd, "auth/disable")
             await store.commit([], [Put("a", b"")])
@@ -293,7 +299,7 @@ class TestTls:
             ),  # unknown authority
             EtcdStore(StoreAccess([etcd.address], ca_file=ca)),
         ):
-            with pytest.raises(Unavailable, match="etcd can't be reached"):
+            with pytest.raises(StoreUnavailableError, match="etcd can't be reached"):
                 await wrong.open()
 
     async def test_trusts_the_authorities_of_the_system(
@@ -320,12 +326,12 @@ class TestTls:
             key.write_bytes(whole[:100])
             await store.commit([], [Put("a", b"1")])
             machines = store._require_open()  # type: ignore[attr-defined]
-            machines.leave(await machines.connection(), "a commit has failed")
-            with pytest.raises(Unavailable, match=r"TLS.*etcd \(.*client\.key\)"):
+            machines.fail_over(await machines.connection(), "a commit has failed")
+            with pytest.raises(StoreUnavailableError, match=r"TLS.*etcd \(.*client\.key\)"):
                 await store.commit([], [Put("a", b"1")])
             key.write_bytes(whole)
             await store.commit([], [Put("a", b"1")])
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"TLS.*etcd \(.*none\.pem\)"):
+        with pytest.raises(StoreUnavailableError, match=r"TLS.*etcd \(.*none\.pem\)"):
             await EtcdStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.storage.store.contract import (
-    Compacted,
+    CompactedError,
     Delete,
-    Event,
     Guard,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
     StoreAccess,
     StoreError,
-    StoreFull,
-    Unavailable,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.support.faults.proxy import Proxy
@@ -53,7 +53,7 @@ def cluster(tmp_path: Path) -> Iterator[Sequence[Etcd]]:
 
 
 def connected(*machines: str, timeout: float = CALM) -> AbstractAsyncContextManager[Store]:
-    return opened(EtcdStore(StoreAccess(machines, timeout=timeout, patience=WITHIN)))
+    return opened(EtcdStore(StoreAccess(machines, timeout=timeout, resume_timeout=WITHIN)))
 
 
 def hasty(members: Sequence[Etcd]) -> AbstractAsyncContextManager[Store]:
@@ -66,9 +66,9 @@ class TestCompaction:
         async with connected(etcd.address) as store:
             revisions = [await store.commit([], [Put("a", b"%d" % n)]) for n in range(5)]
             etcd.compact(revisions[3])
-            with pytest.raises(Compacted):
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", revisions[2]))
-            assert await anext(store.watch("", revisions[3])) == [Event("a", b"4", revisions[4])]
+            assert await anext(store.watch("", revisions[3])) == [StoreEvent("a", b"4", revisions[4])]
 
     async def test_a_watch_does_not_skip_a_compacted_deletion(self, etcd: Etcd) -> None:
         async with connected(etcd.address) as store:
@@ -76,7 +76,7 @@ class TestCompaction:
             gone = await store.commit([], [Delete("a")])
             await store.commit([], [Put("b", b"")])
             etcd.compact(gone)
-            with pytest.raises(Compacted):
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", old))
 
     async def test_compaction_while_a_watch_is_disconnected(self, etcd: Etcd) -> None:
@@ -114,21 +114,21 @@ async def test_an_exhausted_quota(tmp_path: Path) -> None:
                         told[key] = await store.commit([Guard(key, 0)], [Put(key, bytes(20_000))])
                     except StoreError as error:
                         told[key] = error
-                        if isinstance(error, StoreFull):
+                        if isinstance(error, StoreFullError):
                             return
 
             await asyncio.gather(*(write(number) for number in range(8)))
-            full = [key for key, outcome in told.items() if isinstance(outcome, StoreFull)]
+            full = [key for key, outcome in told.items() if isinstance(outcome, StoreFullError)]
             assert len(full) == 8
-            assert all(isinstance(outcome, (int, StoreFull, OutcomeUnknown)) for outcome in told.values())
+            assert all(isinstance(outcome, (int, StoreFullError, OutcomeUnknownError)) for outcome in told.values())
             for key, outcome in told.items():
                 entry = await store.get(key)
-                if isinstance(outcome, StoreFull):
+                if isinstance(outcome, StoreFullError):
                     assert entry is None
                 elif isinstance(outcome, int):
                     assert entry is not None
                     assert entry.revision == outcome
-            with pytest.raises(StoreFull, match="defragment"):
+            with pytest.raises(StoreFullError, match="defragment"):
                 await store.commit([], [Put("more", b"x")])
 
             etcd.clear()
@@ -166,7 +166,7 @@ class TestCluster:
         async with connected(next(member for member in cluster if member is not leader).address) as store:
             await soon(store)
             leader.pause()
-            with pytest.raises(OutcomeUnknown, match="has elected another leader"):
+            with pytest.raises(OutcomeUnknownError, match="has elected another leader"):
                 await store.commit([], [Put("a", b"")])
             await soon(store)
 
@@ -206,12 +206,12 @@ class TestCluster:
                 while True:
                     try:
                         await store.commit([], [Put("a", b"")])
-                    except OutcomeUnknown:
+                    except OutcomeUnknownError:
                         continue
-                    except Unavailable as error:
+                    except StoreUnavailableError as error:
                         if "no leader" in str(error):
                             break
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.get("a")
             cluster[1].start()
             await soon(store)
@@ -220,7 +220,7 @@ class TestCluster:
 @pytest.mark.parametrize("steps", range(1, 6))
 async def test_a_watch_starts_on_a_connection_that_breaks(etcd: Etcd, steps: int) -> None:
     """grpc never finishes a write if the call is cancelled in its first steps."""
-    async with opened(EtcdStore(StoreAccess([etcd.address], timeout=2.0, patience=WITHIN))) as store:
+    async with opened(EtcdStore(StoreAccess([etcd.address], timeout=2.0, resume_timeout=WITHIN))) as store:
         machines = store._require_open()  # type: ignore[attr-defined]
         connection = await machines.connection()
         follower = await Follower.of(store)
@@ -228,7 +228,7 @@ async def test_a_watch_starts_on_a_connection_that_breaks(etcd: Etcd, steps: int
             await asyncio.sleep(0)
         for _ in range(steps):
             await asyncio.sleep(0)
-        machines.leave(connection, "a commit has failed")
+        machines.fail_over(connection, "a commit has failed")
         await follower.reach(await soon(store))
         await follower.stop()
 
@@ -245,20 +245,20 @@ async def test_closing_a_connection_cancels_no_callers(etcd: Etcd) -> None:
                 await connection._channel.close()
             await asyncio.sleep(0.1)
         etcd.resume()
-        assert [type(call.exception()) for call in calls] == [OutcomeUnknown, Unavailable]
+        assert [type(call.exception()) for call in calls] == [OutcomeUnknownError, StoreUnavailableError]
 
 
 async def test_calls_on_a_retired_connection_end_by_themselves(etcd: Etcd) -> None:
     """grpc ends them a few milliseconds after their time limit, which is when the connection closes."""
-    async with opened(EtcdStore(StoreAccess([etcd.address], timeout=1.0, patience=WITHIN))) as store:
+    async with opened(EtcdStore(StoreAccess([etcd.address], timeout=1.0, resume_timeout=WITHIN))) as store:
         machines = store._require_open()  # type: ignore[attr-defined]
         connection = await machines.connection()
         etcd.pause()
         calls = [asyncio.create_task(call) for call in (store.commit([], [Put("a", b"")]), store.get("a"))]
         for _ in range(3):
             await asyncio.sleep(0)
-        machines.leave(connection, "another call has failed")
+        machines.fail_over(connection, "another call has failed")
         told = await asyncio.gather(*calls, return_exceptions=True)
         etcd.resume()
-    assert [type(error) for error in told] == [OutcomeUnknown, Unavailable]
+    assert [type(error) for error in told] == [OutcomeUnknownError, StoreUnavailableError]
     assert all("Deadline Exceeded" in str(error) for error in told), told

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreError, Unavailable
+from dkronpy.storage.store.contract import (
+    Guard,
+    OutcomeUnknownError,
+    Put,
+    StoreConflictError,
+    StoreError,
+    StoreUnavailableError,
+)
 from tests.conftest import sample
 from tests.support.faults.proxy import Proxy
 from tests.support.faults.store_faults import WITHIN, Follower, Writers, opened, soon
@@ -73,10 +80,10 @@ async def test_the_server_hangs(server: StoreServer) -> None:
         told: list[StoreError] = []
         with measured() as machine:
             for key in ("paused", "late"):
-                with pytest.raises((OutcomeUnknown, Unavailable)) as caught:
+                with pytest.raises((OutcomeUnknownError, StoreUnavailableError)) as caught:
                     await store.commit([Guard(key, 0)], [Put(key, b"")])
                 told.append(caught.value)
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.get("paused")
             took = time.monotonic() - began
         assert took < machine.allowed(4 * server.quick)
@@ -85,7 +92,7 @@ async def test_the_server_hangs(server: StoreServer) -> None:
         await writers.stop()
         async with opened(server.store()) as other:
             for key, error in zip(("paused", "late"), told, strict=True):
-                assert isinstance(error, OutcomeUnknown) or await other.get(key) is None
+                assert isinstance(error, OutcomeUnknownError) or await other.get(key) is None
             await writers.check(other)
             await follower.check(other)
         await follower.stop()
@@ -108,13 +115,13 @@ async def test_a_lost_answer_to_a_commit(server: StoreServer) -> None:
         proxy.cut()
         try:
             revision = await committing
-        except OutcomeUnknown:
+        except OutcomeUnknownError:
             pass
         else:  # the store found out that the commit was written
             entry = await other.get("a")
             assert entry is not None
             assert entry.revision == revision
-        with pytest.raises(Conflict):
+        with pytest.raises(StoreConflictError):
             await store.commit([Guard("a", 0)], [Put("a", b"2")])
 
 
@@ -130,13 +137,13 @@ async def test_a_commit_that_cannot_be_sent(server: StoreServer) -> None:
 
         async def noticed() -> bool:
             """Return whether the store has noticed. Until then, the outcome is unknown."""
-            with pytest.raises((Unavailable, OutcomeUnknown)) as caught:
+            with pytest.raises((StoreUnavailableError, OutcomeUnknownError)) as caught:
                 await store.commit([], [Put("a", b"1")])
-            return isinstance(caught.value, Unavailable)
+            return isinstance(caught.value, StoreUnavailableError)
 
         await eventually(noticed)
         for _ in range(3):
-            with pytest.raises(Unavailable, match=f"{proxy.address}"):
+            with pytest.raises(StoreUnavailableError, match=f"{proxy.address}"):
                 await store.commit([], [Put("a", b"1")])
         assert (await other.list("")).revision == revision
         proxy.refusing = False
@@ -171,7 +178,7 @@ async def test_a_watch_that_cannot_continue_ends(server: StoreServer) -> None:
         proxy.cut()
         began = time.monotonic()
         with measured() as machine:
-            with pytest.raises(Unavailable, match=r"resume.* 1 s"):
+            with pytest.raises(StoreUnavailableError, match=r"resume.* 1 s"):
                 await asyncio.wait_for(follower.task, WITHIN)
             took = time.monotonic() - began
         assert 0.9 < took < machine.allowed(4)
@@ -187,5 +194,5 @@ async def test_only_one_of_two_racing_clients_succeeds(server: StoreServer) -> N
             )
             won = [result for result in results if isinstance(result, int)]
             assert len(won) == 1
-            assert sum(isinstance(result, Conflict) for result in results) == 1
+            assert sum(isinstance(result, StoreConflictError) for result in results) == 1
             revision = won[0]

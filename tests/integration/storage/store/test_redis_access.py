@@ -13,8 +13,8 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import Settings
-from dkronpy.storage.store.contract import Put, StoreAccess, Unavailable
-from dkronpy.storage.store.redis.machines import Machine, machine_at, unusable
+from dkronpy.storage.store.contract import Put, StoreAccess, StoreUnavailableError
+from dkronpy.storage.store.redis.endpoints import RedisEndpoint, find_server_problem, parse_redis_endpoint
 from dkronpy.storage.store.redis.store import RedisStore
 from tests.support.certificates import equip, make_certificates
 from tests.support.faults.store_faults import Follower, opened, soon
@@ -42,9 +42,9 @@ def test_rejects_invalid_addresses(machine: str) -> None:
 
 
 def test_parses_addresses() -> None:
-    assert machine_at("a") == machine_at("redis://a:6379/") == Machine("a", 6379)
-    assert machine_at("rediss://[::1]:7") == Machine("::1", 7, tls=True)
-    assert machine_at("sentinel://a/mymaster") == Machine("a", 26379, master="mymaster")
+    assert parse_redis_endpoint("a") == parse_redis_endpoint("redis://a:6379/") == RedisEndpoint("a", 6379)
+    assert parse_redis_endpoint("rediss://[::1]:7") == RedisEndpoint("::1", 7, tls=True)
+    assert parse_redis_endpoint("sentinel://a/mymaster") == RedisEndpoint("a", 26379, master="mymaster")
 
 
 def test_rejects_an_empty_list_of_machines() -> None:
@@ -54,7 +54,7 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"redis.*{first}: .*; {second}: "):
+    with pytest.raises(StoreUnavailableError, match=rf"redis.*{first}: .*; {second}: "):
         await RedisStore(StoreAccess([first, f"redis://{second}"])).open()
 
 
@@ -87,14 +87,14 @@ class TestServers:
         ],
     )
     def test_rejects_unsafe_servers(self, told: dict[str, str], why: str | None) -> None:
-        found = unusable({"redis_version": "7.0.15", "role": "master", **told})
+        found = find_server_problem({"redis_version": "7.0.15", "role": "master", **told})
         assert (found is None) == (why is None)
         assert re.search(why or "", found or "")
 
     async def test_rejects_a_server_that_evicts_keys(self, tmp_path: Path) -> None:
         with (
             Redis(tmp_path, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru") as redis,
-            pytest.raises(Unavailable, match=r"maxmemory-policy is allkeys-lru.*noeviction"),
+            pytest.raises(StoreUnavailableError, match=r"maxmemory-policy is allkeys-lru.*noeviction"),
         ):
             await redis.store().open()
 
@@ -117,20 +117,20 @@ class TestServers:
 
     async def test_finds_the_master(self, tmp_path: Path) -> None:
         with running_pair(tmp_path) as (master, replica):
-            with pytest.raises(Unavailable, match=f"{replica.address}: .*slave"):
+            with pytest.raises(StoreUnavailableError, match=f"{replica.address}: .*slave"):
                 await replica.store().open()
             await works(RedisStore(StoreAccess([replica.address, master.address])))
 
     async def test_finds_the_master_through_a_sentinel(self, tmp_path: Path) -> None:
         with Redis(tmp_path) as redis, Sentinel(tmp_path, redis) as sentinel:
             await works(sentinel.store(f"sentinel://{sentinel.address}/mymaster"))
-            with pytest.raises(Unavailable, match="knows no master named other"):
+            with pytest.raises(StoreUnavailableError, match="knows no master named other"):
                 await sentinel.store(f"sentinel://{sentinel.address}/other").open()
 
     async def test_finds_the_cluster_node_with_the_keys(self, tmp_path: Path) -> None:
         with running_cluster(tmp_path, SLOT) as (other, owner):
             await works(RedisStore(StoreAccess([other.address, owner.address])))
-            with pytest.raises(Unavailable, match=f"MOVED {SLOT} {owner.address}"):
+            with pytest.raises(StoreUnavailableError, match=f"MOVED {SLOT} {owner.address}"):
                 await other.store().open()
 
 
@@ -143,7 +143,9 @@ class TestUsers:
                 ("", "wrong", "WRONGPASS"),
                 ("nobody", "secret", "WRONGPASS"),
             ):
-                with pytest.raises(Unavailable, match=f"{why}.*: check backend-username and backend-password"):
+                with pytest.raises(
+                    StoreUnavailableError, match=f"{why}.*: check backend-username and backend-password"
+                ):
                     await RedisStore(StoreAccess([redis.address], user=user, password=password)).open()
 
     async def test_a_user(self, tmp_path: Path) -> None:
@@ -153,10 +155,10 @@ class TestUsers:
             access = {"backend_username": "dkron", "backend_password": "secret"}
             await works(make_store(settings(redis, tmp_path, **access)))
             redis.call("ACL", "SETUSER", "dkron", "resetkeys")
-            with pytest.raises(Unavailable, match=r"NOPERM.*keys"):
+            with pytest.raises(StoreUnavailableError, match=r"NOPERM.*keys"):
                 await RedisStore(StoreAccess([redis.address], user="dkron", password="secret")).open()
             redis.call("ACL", "SETUSER", "dkron", "-info")
-            with pytest.raises(Unavailable, match=r"NOPERM.*info"):
+            with pytest.raises(StoreUnavailableError, match=r"NOPERM.*info"):
                 await RedisStore(StoreAccess([redis.address], user="dkron", password="secret")).open()
 
     @pytest.mark.parametrize(
@@ -186,7 +188,7 @@ class TestUsers:
         with Redis(tmp_path) as redis, Sentinel(tmp_path, redis, "requirepass other") as sentinel:
             for password, why in (("", "NOAUTH"), ("secret", "WRONGPASS")):
                 access = StoreAccess([f"sentinel://{sentinel.address}/mymaster"], password=password)
-                with pytest.raises(Unavailable, match=f"{why}.*: set backend-sentinel-password"):
+                with pytest.raises(StoreUnavailableError, match=f"{why}.*: set backend-sentinel-password"):
                     await RedisStore(access).open()
 
     async def test_uses_the_login_of_sentinels_in_the_settings(self, tmp_path: Path) -> None:
@@ -197,7 +199,7 @@ class TestUsers:
             await works(make_store(settings(redis, tmp_path, **access, **machine)))
 
     async def test_an_unneeded_password(self, tmp_path: Path) -> None:
-        with Redis(tmp_path) as redis, pytest.raises(Unavailable, match="without any password configured"):
+        with Redis(tmp_path) as redis, pytest.raises(StoreUnavailableError, match="without any password configured"):
             await RedisStore(StoreAccess([redis.address], password="secret")).open()
 
 
@@ -230,7 +232,7 @@ class TestTls:
             ),  # unknown authority
             RedisStore(StoreAccess([redis.address], ca_file=ca)),
         ):
-            with pytest.raises(Unavailable, match="redis can't be reached"):
+            with pytest.raises(StoreUnavailableError, match="redis can't be reached"):
                 await wrong.open()
 
     async def test_uses_renewed_files_for_new_connections(self, redis: Redis, tmp_path: Path) -> None:
@@ -254,8 +256,8 @@ class TestTls:
         async with opened(RedisStore(access(redis, tmp_path))) as store:
             key.write_bytes(whole[:100])
             machines = store._require_open().endpoints  # type: ignore[attr-defined]
-            with pytest.raises(Unavailable, match=r"TLS.*redis \(.*client\.key\)"):
-                await machines.second_connection()
+            with pytest.raises(StoreUnavailableError, match=r"TLS.*redis \(.*client\.key\)"):
+                await machines.open_dedicated_connection()
             follower = await Follower.of(store)
             revision = await store.commit([], [Put("a", b"1")])
             key.write_bytes(whole)
@@ -273,5 +275,5 @@ class TestTls:
             redis.resume()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"TLS.*redis \(.*none\.pem\)"):
+        with pytest.raises(StoreUnavailableError, match=r"TLS.*redis \(.*none\.pem\)"):
             await RedisStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.storage.store.contract import (
-    Compacted,
-    Conflict,
+    CompactedError,
     Delete,
-    Event,
     Guard,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
     StoreAccess,
+    StoreConflictError,
     StoreError,
-    StoreFull,
-    Unavailable,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from dkronpy.storage.store.redis import data as redis_data
 from dkronpy.storage.store.redis.store import RedisStore
@@ -60,17 +60,17 @@ class TestTrimming:
     async def test_a_watch_from_a_trimmed_revision_fails(self, redis: Redis) -> None:
         async with opened(redis.store()) as store:
             revisions = [await store.commit([], [Put("a", b"%d" % n)]) for n in range(200)]
-            assert 20 < redis.count("XLEN", redis_data.CHANGES) < 50
-            assert redis.count("LLEN", redis_data.MARKS) == 3
-            with pytest.raises(Compacted):
+            assert 20 < redis.count("XLEN", redis_data.CHANGES_KEY) < 50
+            assert redis.count("LLEN", redis_data.MARKS_KEY) == 3
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", revisions[100]))
-            assert (await anext(store.watch("", revisions[180])))[0] == Event("a", b"181", revisions[181])
+            assert (await anext(store.watch("", revisions[180])))[0] == StoreEvent("a", b"181", revisions[181])
 
     async def test_large_values_are_trimmed_sooner(self, redis: Redis) -> None:
         async with opened(redis.store()) as store:
             for n in range(50):
                 await store.commit([], [Put(f"{n}", bytes(5000))])
-            assert redis.count("XLEN", redis_data.CHANGES) < 6
+            assert redis.count("XLEN", redis_data.CHANGES_KEY) < 6
 
     async def test_trimming_while_a_watch_is_disconnected(self, redis: Redis) -> None:
         async with Proxy(redis.address) as proxy, opened(redis.store(proxy.address)) as store:
@@ -112,12 +112,12 @@ async def test_exhausted_memory(tmp_path: Path) -> None:
                         return
 
             await asyncio.gather(*(write(number) for number in range(8)))
-            assert sum(isinstance(outcome, StoreFull) for outcome in told.values()) == 8
+            assert sum(isinstance(outcome, StoreFullError) for outcome in told.values()) == 8
             for key, outcome in told.items():
                 entry = await store.get(key)
                 assert (entry.revision if entry else None) == (outcome if isinstance(outcome, int) else None)
             redis.call("CONFIG", "SET", "maxmemory", "1mb")
-            with pytest.raises(StoreFull, match="raise maxmemory"):
+            with pytest.raises(StoreFullError, match="raise maxmemory"):
                 await store.commit([], [Put("more", b"x")])
             redis.call("CONFIG", "SET", "maxmemory", "100mb")
             await store.commit([], [Put("more", b"x")])
@@ -130,7 +130,7 @@ async def test_a_failing_disk(redis: Redis) -> None:
         redis.call("CONFIG", "SET", "save", "900 1")
         redis.call("BGSAVE")
         until(lambda: "rdb_last_bgsave_status:err" in redis.call("INFO"), 60, "saving fails")
-        with pytest.raises(Unavailable, match="MISCONF"):
+        with pytest.raises(StoreUnavailableError, match="MISCONF"):
             await store.commit([], [Put("a", b"1")])
         assert await store.get("a") is None
 
@@ -138,7 +138,7 @@ async def test_a_failing_disk(redis: Redis) -> None:
 async def test_missing_replicas(redis: Redis) -> None:
     redis.call("CONFIG", "SET", "min-replicas-to-write", "1")
     async with opened(redis.store()) as store:
-        with pytest.raises(Unavailable, match="NOREPLICAS"):
+        with pytest.raises(StoreUnavailableError, match="NOREPLICAS"):
             await store.commit([], [Put("a", b"1")])
         assert await store.get("a") is None
 
@@ -158,7 +158,7 @@ async def test_detects_deleted_data(redis: Redis) -> None:
         follower = await Follower.of(store)
         await follower.reach(await soon(store))
         redis.clear()
-        with pytest.raises(Conflict):
+        with pytest.raises(StoreConflictError):
             await store.commit([Guard("epoch", epoch)], [Put("a", b"")])
         again = await other.commit([Guard("epoch", 0)], [Put("epoch", b"")])
         assert again > epoch
@@ -192,11 +192,11 @@ async def test_watches_follow_commits_to_another_server(redis: Redis, tmp_path: 
             machines = store._require_open().endpoints
 
             async def follows() -> bool:
-                return sum(wire.broken is None for wire in machines._pipelines) == 2
+                return sum(wire.close_reason is None for wire in machines._pipelines) == 2
 
             await eventually(follows)
             await follower.reach(await soon(store))
-            machines.leave(await machines.connection(), "a test")
+            machines.fail_over(await machines.connection(), "a test")
             await soon(store)
             await follower.compacted()
             async with opened(other.store()) as reading:
@@ -215,9 +215,9 @@ class TestFailover:
 
             async def noticed() -> bool:
                 """Return whether the store has noticed. Until then, the outcome is unknown."""
-                with pytest.raises((Unavailable, OutcomeUnknown)) as caught:
+                with pytest.raises((StoreUnavailableError, OutcomeUnknownError)) as caught:
                     await store.commit([], [Put("a", b"")])
-                return isinstance(caught.value, Unavailable) and "it is a slave" in str(caught.value)
+                return isinstance(caught.value, StoreUnavailableError) and "it is a slave" in str(caught.value)
 
             await eventually(noticed)
             replica.follow(None)
@@ -256,9 +256,9 @@ class TestFailover:
             async with opened(replica.store()) as other:
                 await other.commit([Guard("epoch", kept)], [Put("epoch", b"3"), Delete("works")])
             await follower.compacted()
-            with pytest.raises(Compacted):
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", lost))
-            with pytest.raises(Conflict):
+            with pytest.raises(StoreConflictError):
                 await store.commit([Guard("epoch", lost)], [Put("a", b"")])
 
     async def test_failover_by_a_sentinel(self, pair: tuple[Redis, Redis], tmp_path: Path) -> None:

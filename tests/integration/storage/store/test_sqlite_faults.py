@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import pytest
 
 from dkronpy.storage.store.contract import (
-    Conflict,
     Delete,
     Guard,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
+    StoreConflictError,
     StoreError,
-    StoreFull,
-    Unavailable,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from dkronpy.storage.store.embedded.store import SqliteStore
 
@@ -102,25 +102,25 @@ class TestFullDisk:
             commits = [[Put(f"{prefix}/{n:04}/{part}", os.urandom(2000)) for part in "ab"] for n in range(2000)]
             results = await asyncio.gather(*(store.commit([], puts) for puts in commits), return_exceptions=True)
             for puts, result in zip(commits, results, strict=True):
-                assert isinstance(result, int | StoreFull), result
+                assert isinstance(result, int | StoreFullError), result
                 kept.extend(put.key for put in puts if isinstance(result, int))
-            return sum(isinstance(result, StoreFull) for result in results)
+            return sum(isinstance(result, StoreFullError) for result in results)
 
         disk.fill()
         assert await write("full") > 0
-        with pytest.raises(StoreFull, match="free some on its disk"):
+        with pytest.raises(StoreFullError, match="free some on its disk"):
             await store.commit([], [Put("one more", os.urandom(200_000))])
         assert await store.get("a/before") is not None  # reads still work
         assert await listed(store, "full") == sorted(kept)
         disk.filler.unlink()
         disk.resize(64)
         assert await write("room") == 0
-        with pytest.raises(Conflict):
+        with pytest.raises(StoreConflictError):
             await store.commit([Guard("a/before", start + 1)], [])
         contents = await listed(store, "")
         assert contents == ["a/before", *sorted(kept)]
         await store.close()
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await following
         assert sorted(told) == sorted(kept)
         await store.open()
@@ -154,7 +154,7 @@ class TestFullDisk:
         store = SqliteStore(disk.folder / "store.db")
         await store.open()
         kept: list[str] = []
-        with contextlib.suppress(StoreFull):
+        with contextlib.suppress(StoreFullError):
             while True:
                 await store.commit([], [Put(f"key{len(kept):05}", os.urandom(3000))])
                 kept.append(f"key{len(kept):05}")
@@ -168,7 +168,7 @@ class TestFullDisk:
     async def test_opening_reports_a_full_disk(self, disk: SmallDisk) -> None:
         disk.fill()
         store = SqliteStore(disk.folder / "store.db")
-        with pytest.raises(StoreFull, match="no space left"):
+        with pytest.raises(StoreFullError, match="no space left"):
             await store.open()
         disk.filler.unlink()
         await store.open()
@@ -181,11 +181,11 @@ class TestFullDisk:
         await store.open()
         disk.fill()
         failing.plan = [("INSERT", sqlite3.SQLITE_IOERR_SHMSIZE)] * 2
-        with pytest.raises(StoreFull):
+        with pytest.raises(StoreFullError):
             await store.commit([], [Put("a", b"")])
         disk.filler.unlink()
         failing.plan = [("INSERT", sqlite3.SQLITE_IOERR_SHMSIZE)]
-        with pytest.raises(Unavailable, match="made to fail"):
+        with pytest.raises(StoreUnavailableError, match="made to fail"):
             await store.commit([], [Put("a", b"")])
         await store.commit([], [Put("a", b"")])
         await store.close()
@@ -221,19 +221,22 @@ class TestFailingDisk:
     @pytest.mark.parametrize(
         ("plan", "expected"),
         [
-            ([("BEGIN", sqlite3.SQLITE_IOERR_READ)], Unavailable),
-            ([("INSERT", sqlite3.SQLITE_IOERR_WRITE)], Unavailable),
-            ([("INSERT", sqlite3.SQLITE_IOERR_WRITE), ("PRAGMA wal_checkpoint", sqlite3.SQLITE_IOERR)], Unavailable),
-            ([("UPDATE", sqlite3.SQLITE_CORRUPT)], Unavailable),
-            ([("INSERT", ValueError("a mistake of ours"))], Unavailable),
-            ([("COMMIT", sqlite3.SQLITE_IOERR_FSYNC)], Unavailable),
+            ([("BEGIN", sqlite3.SQLITE_IOERR_READ)], StoreUnavailableError),
+            ([("INSERT", sqlite3.SQLITE_IOERR_WRITE)], StoreUnavailableError),
+            (
+                [("INSERT", sqlite3.SQLITE_IOERR_WRITE), ("PRAGMA wal_checkpoint", sqlite3.SQLITE_IOERR)],
+                StoreUnavailableError,
+            ),
+            ([("UPDATE", sqlite3.SQLITE_CORRUPT)], StoreUnavailableError),
+            ([("INSERT", ValueError("a mistake of ours"))], StoreUnavailableError),
+            ([("COMMIT", sqlite3.SQLITE_IOERR_FSYNC)], StoreUnavailableError),
             (
                 [("COMMIT", sqlite3.SQLITE_IOERR_FSYNC), ("PRAGMA wal_checkpoint", sqlite3.SQLITE_IOERR_WRITE)],
-                OutcomeUnknown,
+                OutcomeUnknownError,
             ),
-            ([("COMMIT", sqlite3.SQLITE_IOERR_FSYNC), ("ROLLBACK", sqlite3.SQLITE_IOERR_WRITE)], OutcomeUnknown),
-            ([("COMMIT", sqlite3.SQLITE_FULL), ("PRAGMA wal_checkpoint", sqlite3.SQLITE_FULL)], StoreFull),
-            ([("COMMIT", sqlite3.SQLITE_FULL), ("COMMIT", sqlite3.SQLITE_FULL)], StoreFull),
+            ([("COMMIT", sqlite3.SQLITE_IOERR_FSYNC), ("ROLLBACK", sqlite3.SQLITE_IOERR_WRITE)], OutcomeUnknownError),
+            ([("COMMIT", sqlite3.SQLITE_FULL), ("PRAGMA wal_checkpoint", sqlite3.SQLITE_FULL)], StoreFullError),
+            ([("COMMIT", sqlite3.SQLITE_FULL), ("COMMIT", sqlite3.SQLITE_FULL)], StoreFullError),
             ([("COMMIT", sqlite3.SQLITE_FULL)], None),
         ],
     )
@@ -283,7 +286,7 @@ class TestFailingDisk:
         lock.close()
         results = await asyncio.gather(*tasks, return_exceptions=True)
         failing.plan = []
-        assert [type(result) for result in results] == [Unavailable] * 3
+        assert [type(result) for result in results] == [StoreUnavailableError] * 3
         assert len({id(result) for result in results}) == 3
         assert await listed(store, "") == []
         await store.close()
@@ -293,10 +296,10 @@ class TestFailingDisk:
         await store.open()
         for _ in range(2):
             failing.plan = [("SELECT NULL", sqlite3.SQLITE_IOERR_READ)]
-            with pytest.raises(Unavailable, match="made to fail"):
+            with pytest.raises(StoreUnavailableError, match="made to fail"):
                 await store.list("")
             failing.plan = [("SELECT value", sqlite3.SQLITE_CORRUPT)]
-            with pytest.raises(Unavailable, match="damaged"):
+            with pytest.raises(StoreUnavailableError, match="damaged"):
                 await store.get("a")
         assert await listed(store, "") == []
         await store.close()
@@ -307,7 +310,7 @@ class TestFailingDisk:
         soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
         resource.setrlimit(resource.RLIMIT_FSIZE, ((tmp_path / "store.db-wal").stat().st_size, hard))
         try:
-            with pytest.raises(Unavailable, match="disk I/O error"):
+            with pytest.raises(StoreUnavailableError, match="disk I/O error"):
                 await store.commit([], [Put("b", bytes(200_000))])
         finally:
             resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))

@@ -10,9 +10,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.storage.store.contract import Compacted, Conflict, Delete, Entry, Guard, Put, Unavailable
+from dkronpy.storage.store.contract import (
+    CompactedError,
+    Delete,
+    Guard,
+    Put,
+    StoreConflictError,
+    StoreEntry,
+    StoreUnavailableError,
+)
 from dkronpy.storage.store.embedded.store import SqliteStore
-from dkronpy.storage.store.watches import MAX_BEHIND
+from dkronpy.storage.store.watches import MAX_LAG_EVENTS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,7 +40,7 @@ def modes(folder: Path) -> dict[str, int]:
 
 
 async def open_error(path: Path) -> str:
-    with pytest.raises(Unavailable) as caught:
+    with pytest.raises(StoreUnavailableError) as caught:
         await SqliteStore(path).open()
     return str(caught.value)
 
@@ -123,7 +131,7 @@ async def test_a_rejected_file_opens_once_repaired(tmp_path: Path) -> None:
     path = tmp_path / "store.db"
     path.write_bytes(b"nonsense")
     store = SqliteStore(path)
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await store.open()
     path.unlink()
     await store.open()
@@ -137,7 +145,7 @@ async def test_does_not_write_to_a_removed_file(tmp_path: Path) -> None:
     await store.open()
     await store.commit([], [Put("a", b"")])
     path.rename(tmp_path / "elsewhere")
-    with pytest.raises(Unavailable, match="No such file"):
+    with pytest.raises(StoreUnavailableError, match="No such file"):
         await store.commit([], [Put("b", b"")])
     (tmp_path / "elsewhere").rename(path)
     await store.commit([], [Put("c", b"")])
@@ -169,9 +177,9 @@ async def test_commits_of_a_batch_see_earlier_ones(tmp_path: Path) -> None:
     lock.execute("ROLLBACK")
     lock.close()
     results = await asyncio.gather(*tasks, return_exceptions=True)
-    assert isinstance(results[2], Conflict)
+    assert isinstance(results[2], StoreConflictError)
     assert [result for result in results if isinstance(result, int)] == [first + n for n in range(1, 6)]
-    assert (await store.list("")).entries == (Entry("a", b"2", first + 4),)
+    assert (await store.list("")).entries == (StoreEntry("a", b"2", first + 4),)
     events = await anext(store.watch("", first))
     assert [(event.key, event.value, event.revision - first) for event in events] == [
         ("z", b"", 1),
@@ -186,12 +194,12 @@ async def test_commits_of_a_batch_see_earlier_ones(tmp_path: Path) -> None:
 
 
 async def test_a_lock_held_too_long(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.store.embedded.file.BUSY_SECONDS", 0.05)
+    monkeypatch.setattr("dkronpy.storage.store.embedded.file.BUSY_TIMEOUT_SECONDS", 0.05)
     store = SqliteStore(tmp_path / "store.db")
     await store.open()
     lock = sqlite3.connect(tmp_path / "store.db", isolation_level=None)
     lock.execute("BEGIN IMMEDIATE")
-    with pytest.raises(Unavailable, match="locked"):
+    with pytest.raises(StoreUnavailableError, match="locked"):
         await store.commit([], [Put("a", b"")])
     lock.close()
     await store.commit([Guard("a", 0)], [Put("a", b"")])
@@ -206,11 +214,11 @@ async def test_a_slow_watch_is_dropped_and_blocks_nobody(tmp_path: Path) -> None
     assert [event.key for event in await anext(slow)] == ["start"]
     seen = len(await anext(quick))
     sent = 0
-    while sent <= MAX_BEHIND:
+    while sent <= MAX_LAG_EVENTS:
         commits = [store.commit([], [Put(f"key{n}", b"") for n in range(50)]) for _ in range(200)]
         sent += 50 * len(await asyncio.gather(*commits))
         while seen < sent + 1:
             seen += len(await anext(quick))
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         await anext(slow)
     await store.close()

@@ -14,7 +14,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
-from dkronpy.storage.store.contract import Conflict, Delete, Entry, Event, Guard, Put
+from dkronpy.storage.store.contract import Delete, Guard, Put, StoreConflictError, StoreEntry, StoreEvent
 from tests.conftest import sample
 from tests.support.storage.stores import STORES
 
@@ -40,8 +40,8 @@ class Model:
     """The dictionary, and its changes since the store was opened."""
 
     def __init__(self) -> None:
-        self.entries: dict[str, Entry] = {}
-        self.history: list[Event] = []
+        self.entries: dict[str, StoreEntry] = {}
+        self.history: list[StoreEvent] = []
         self.opened_at = 0
 
     @property
@@ -65,10 +65,10 @@ class Model:
     def apply(self, operations: Sequence[Operation], revision: int) -> None:
         for operation in operations:
             if isinstance(operation, Put):
-                self.entries[operation.key] = Entry(operation.key, operation.value, revision)
-                self.history.append(Event(operation.key, operation.value, revision))
+                self.entries[operation.key] = StoreEntry(operation.key, operation.value, revision)
+                self.history.append(StoreEvent(operation.key, operation.value, revision))
             elif self.entries.pop(operation.key, None):
-                self.history.append(Event(operation.key, None, revision))
+                self.history.append(StoreEvent(operation.key, None, revision))
 
 
 class StoreMachine(RuleBasedStateMachine):
@@ -99,7 +99,7 @@ class StoreMachine(RuleBasedStateMachine):
         guards = self.model.guards(wanted)
         broken = self.model.broken(guards)
         if broken is not None:
-            with pytest.raises(Conflict) as caught:
+            with pytest.raises(StoreConflictError) as caught:
                 self.run(self.store.commit(guards, operations))
             assert caught.value.key == broken
             return
@@ -118,7 +118,7 @@ class StoreMachine(RuleBasedStateMachine):
             return await asyncio.gather(*(self.store.commit(*each) for each in prepared), return_exceptions=True)
 
         results = self.run(together())
-        assert all(isinstance(result, (int, Conflict)) for result in results), results
+        assert all(isinstance(result, (int, StoreConflictError)) for result in results), results
         done = [(result, each) for result, each in zip(results, prepared, strict=True) if isinstance(result, int)]
         for revision, (guards, operations) in sorted(done, key=lambda pair: pair[0]):
             assert self.model.broken(guards) is None
@@ -143,8 +143,8 @@ class StoreMachine(RuleBasedStateMachine):
         start = revisions[max(0, len(revisions) - 1 - back)]
         expected = [event for event in self.model.history if event.revision > start and event.key.startswith(prefix)]
 
-        async def read() -> list[Event]:
-            events: list[Event] = []
+        async def read() -> list[StoreEvent]:
+            events: list[StoreEvent] = []
             watch = self.store.watch(prefix, start)
             assert isinstance(watch, AsyncGenerator)
             async with asyncio.timeout(60), aclosing(watch):
@@ -168,7 +168,7 @@ class StoreMachine(RuleBasedStateMachine):
         assert {entry.key: entry for entry in page.entries} == self.model.entries
 
 
-def _order(event: Event) -> tuple[int, str]:
+def _order(event: StoreEvent) -> tuple[int, str]:
     """Sort the events of each commit, because their order is up to the store."""
     return event.revision, event.key
 

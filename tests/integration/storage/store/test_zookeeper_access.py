@@ -13,7 +13,15 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import Settings
-from dkronpy.storage.store.contract import MAX_BYTES, MAX_PARTS, Guard, Put, StoreAccess, TooLarge, Unavailable
+from dkronpy.storage.store.contract import (
+    MAX_COMMIT_BYTES,
+    MAX_COMMIT_PARTS,
+    CommitTooLargeError,
+    Guard,
+    Put,
+    StoreAccess,
+    StoreUnavailableError,
+)
 from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
 from tests.support.certificates import make_certificates
 from tests.support.faults.store_faults import opened, soon
@@ -48,7 +56,7 @@ async def fails_to_open(store: Store, why: str) -> None:
     """Check that the store can't be opened, and gives this reason within its short time limit."""
 
     async def says() -> bool:
-        with pytest.raises(Unavailable) as caught:
+        with pytest.raises(StoreUnavailableError) as caught:
             await store.open()
         return re.search(why, str(caught.value)) is not None
 
@@ -113,7 +121,7 @@ async def test_reconnects_if_a_connection_gets_no_answer() -> None:
         async def again() -> bool:
             """Check that it fails within the time limit of a call."""
             before = made
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.open()
             return made - before > 1
 
@@ -124,7 +132,7 @@ async def test_rejects_an_old_version() -> None:
     """It answers a read of several nodes as ZooKeeper 3.5 does: unimplemented (-6)."""
     welcome = struct.pack("!iiqi16sb", 0, 4000, 1, 16, b"", 0)
     async with answering(welcome, last=struct.pack("!qi", 1, -6)) as address:
-        with pytest.raises(Unavailable, match=r"too old.*3\.6"):
+        with pytest.raises(StoreUnavailableError, match=r"too old.*3\.6"):
             await ZooKeeperStore(StoreAccess([address])).open()
 
 
@@ -164,7 +172,7 @@ class TestUsers:
 
     @pytest.mark.parametrize(("user", "password"), [("dkron", "wrong"), ("other", "sec:ret"), ("", "")])
     async def test_a_user_without_access(self, server: ZooKeeper, user: str, password: str) -> None:
-        with pytest.raises(Unavailable, match=r"/dkronpy.*backend-username"):
+        with pytest.raises(StoreUnavailableError, match=r"/dkronpy.*backend-username"):
             await ZooKeeperStore(StoreAccess([server.address], user=user, password=password)).open()
 
     async def test_logs_in_again_after_reconnecting(self, server: ZooKeeper) -> None:
@@ -236,7 +244,7 @@ class TestTls:
             await fails_to_open(wrong, rf"ZooKeeper.*{address}: .*({why})")
 
     async def test_names_unusable_files(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"TLS.*ZooKeeper \(.*none\.pem\)"):
+        with pytest.raises(StoreUnavailableError, match=r"TLS.*ZooKeeper \(.*none\.pem\)"):
             await ZooKeeperStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()
 
 
@@ -249,8 +257,8 @@ class TestLimits:
 
     async def test_accepts_the_largest_commits(self, server: ZooKeeper) -> None:
         """Create and change as many keys and bytes as the contract allows, with keys that need percent-encoding."""
-        keys = [f"ключ/{n:02}/ы" for n in range(MAX_PARTS)]
-        size = (MAX_BYTES - sum(len(key.encode()) for key in keys)) // len(keys)
+        keys = [f"ключ/{n:02}/ы" for n in range(MAX_COMMIT_PARTS)]
+        size = (MAX_COMMIT_BYTES - sum(len(key.encode()) for key in keys)) // len(keys)
         async with opened(server.store()) as store:
             for fill in (b"x", b"y"):
                 revision = await store.commit([], [Put(key, fill * size) for key in keys])
@@ -259,13 +267,13 @@ class TestLimits:
 
     async def test_rejects_keys_that_are_too_long_when_encoded(self, server: ZooKeeper) -> None:
         async with opened(server.store()) as store:
-            with pytest.raises(TooLarge, match="at most 1000000 bytes"):
-                await store.commit([], [Put(f"{n}" + "ы" * 2400, b"") for n in range(MAX_PARTS)])
+            with pytest.raises(CommitTooLargeError, match="at most 1000000 bytes"):
+                await store.commit([], [Put(f"{n}" + "ы" * 2400, b"") for n in range(MAX_COMMIT_PARTS)])
 
     async def test_lists_ten_thousand_keys(self, server: ZooKeeper) -> None:
         keys = [f"k/{n:05}" for n in range(10_000)]
         async with opened(server.store()) as store:
-            batches = [keys[start : start + MAX_PARTS] for start in range(0, len(keys), MAX_PARTS)]
+            batches = [keys[start : start + MAX_COMMIT_PARTS] for start in range(0, len(keys), MAX_COMMIT_PARTS)]
             await asyncio.gather(*(store.commit([], [Put(key, key.encode()) for key in batch]) for batch in batches))
         async with opened(server.store()) as store:
             found: list[str] = []

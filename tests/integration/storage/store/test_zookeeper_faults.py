@@ -14,21 +14,21 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.storage.store.contract import (
-    Compacted,
-    Conflict,
+    CompactedError,
     Delete,
-    Entry,
-    Event,
     Guard,
-    OutcomeUnknown,
+    OutcomeUnknownError,
     Put,
     StoreAccess,
-    StoreFull,
-    Unavailable,
+    StoreConflictError,
+    StoreEntry,
+    StoreEvent,
+    StoreFullError,
+    StoreUnavailableError,
 )
 from dkronpy.storage.store.zookeeper import tree
-from dkronpy.storage.store.zookeeper.replica import Replica
-from dkronpy.storage.store.zookeeper.session import Lost
+from dkronpy.storage.store.zookeeper.replica import ZooKeeperReplica
+from dkronpy.storage.store.zookeeper.session import RequestLostError
 from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
 from tests.support.faults.proxy import Proxy
 from tests.support.faults.store_faults import WITHIN, Follower, Writers, answered, opened, soon
@@ -57,26 +57,26 @@ def server() -> ZooKeeper:
 @pytest.fixture
 def short_log(monkeypatch: pytest.MonkeyPatch) -> int:
     """Return the number of batches in the log."""
-    monkeypatch.setattr(tree, "LOG_NODES", 30)
+    monkeypatch.setattr(tree, "MAX_LOG_NODES", 30)
     return 30
 
 
 async def test_opening_retries_a_slow_server(server: ZooKeeper, monkeypatch: pytest.MonkeyPatch) -> None:
-    read, tries = Replica.open, itertools.count(1)
+    read, tries = ZooKeeperReplica.open, itertools.count(1)
 
-    async def slow(replica: Replica) -> None:
+    async def slow(replica: ZooKeeperReplica) -> None:
         if next(tries) < 3:
-            raise Lost("ZooKeeper did not answer within 2 s")
+            raise RequestLostError("ZooKeeper did not answer within 2 s")
         await read(replica)
 
-    monkeypatch.setattr(Replica, "open", slow)
+    monkeypatch.setattr(ZooKeeperReplica, "open", slow)
     async with connected(server.address) as store:
         assert await store.get("nothing") is None
     assert next(tries) == 4
 
 
 def connected(*machines: str, timeout: float = CALM) -> AbstractAsyncContextManager[Store]:
-    return opened(ZooKeeperStore(StoreAccess(machines, timeout=timeout, patience=WITHIN)))
+    return opened(ZooKeeperStore(StoreAccess(machines, timeout=timeout, resume_timeout=WITHIN)))
 
 
 def hasty(members: Sequence[ZooKeeper]) -> AbstractAsyncContextManager[Store]:
@@ -92,20 +92,20 @@ class TestLog:
             for _ in range(3 * short_log):
                 revision = await store.commit([Guard("lease", revision)], [Put("lease", b"")])
             assert revision == first + 3 * short_log
-            assert await store.get("lease") == Entry("lease", b"", revision)
-            with pytest.raises(Compacted):
+            assert await store.get("lease") == StoreEntry("lease", b"", revision)
+            with pytest.raises(CompactedError):
                 await anext(store.watch("", first))
             assert await anext(store.watch("", revision - 5))
         with server.client() as client:
-            assert len(client.get_children(tree.LOG)) == short_log
+            assert len(client.get_children(tree.LOG_PATH)) == short_log
 
     async def test_is_trimmed_by_size(self, server: ZooKeeper, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(tree, "LOG_BYTES", 100_000)
+        monkeypatch.setattr(tree, "MAX_LOG_BYTES", 100_000)
         async with connected(server.address) as store:
             for _ in range(30):
                 await store.commit([], [Put("a", bytes(20_000))])
         with server.client() as client:
-            assert len(client.get_children(tree.LOG)) == 5
+            assert len(client.get_children(tree.LOG_PATH)) == 5
 
     async def test_is_trimmed_while_a_watch_is_disconnected(self, server: ZooKeeper, short_log: int) -> None:
         async with (
@@ -124,12 +124,12 @@ class TestLog:
             proxy.refusing = False
             await follower.compacted()
             # The watch has read the full content again.
-            with pytest.raises(Conflict):
+            with pytest.raises(StoreConflictError):
                 await store.commit([Guard("a", kept)], [Put("a", b"")])
             assert len((await store.list("b/")).entries) == 2 * short_log
             newest = await store.commit([Guard("a", last), Guard("gone", 0)], [Put("a", b"new")])
             assert newest == last + 1
-            assert await anext(store.watch("", last)) == [Event("a", b"new", newest)]
+            assert await anext(store.watch("", last)) == [StoreEvent("a", b"new", newest)]
 
     async def test_a_watch_continues_after_many_changes(self, server: ZooKeeper) -> None:
         async with (
@@ -156,7 +156,7 @@ class TestGuards:
             for value in (b"1", b"2", b"1"):
                 await other.commit([], [Delete("a")])
                 new = await other.commit([], [Put("a", value)])
-                with pytest.raises(Conflict):
+                with pytest.raises(StoreConflictError):
                     await store.commit([Guard("a", old)], [Put("a", b"")])
             assert await store.commit([Guard("a", new)], [Put("a", b"3")]) == new + 1
 
@@ -166,7 +166,7 @@ class TestGuards:
             server_side = [await store.commit([], [Put("last", b"")])]
         async with connected(server.address) as store:
             guards = [Guard(f"{n}", revision) for n, revision in enumerate(revisions)]
-            with pytest.raises(Conflict) as caught:
+            with pytest.raises(StoreConflictError) as caught:
                 await store.commit([*guards[:3], Guard("3", 1)], [Put("a", b"")])
             assert caught.value.key == "3"
             assert await store.commit(guards, [Put("a", b"")]) > server_side[0]
@@ -174,7 +174,7 @@ class TestGuards:
 
 def set_quota(server: ZooKeeper, *, size: int = -1, nodes: int = -1) -> None:
     """Do the same as `setquota -B SIZE /dkronpy` or `setquota -N NODES /dkronpy`."""
-    folder = f"/zookeeper/quota{tree.ROOT}"
+    folder = f"/zookeeper/quota{tree.ROOT_PATH}"
     limits = b"count=-1,bytes=-1=;byteHardLimit=%d;countHardLimit=%d" % (size, nodes)
     with server.client() as client:
         if client.exists(folder):
@@ -205,7 +205,7 @@ class TestOutcomes:
     async def test_a_commit_without_an_answer_in_time(self, server: ZooKeeper) -> None:
         async with Proxy(server.address) as proxy, connected(proxy.address, timeout=1.0) as store:
             proxy.hold_answers()
-            with pytest.raises(OutcomeUnknown, match="did not answer a commit"):
+            with pytest.raises(OutcomeUnknownError, match="did not answer a commit"):
                 await store.commit([], [Put("a", b"")])
             proxy.release_answers()
             await soon(store)
@@ -216,16 +216,16 @@ class TestOutcomes:
                 await store.commit([], [Put("a", b"1")])
                 set_quota(server, size=50_000)
                 written = 0
-                with suppress(StoreFull):
+                with suppress(StoreFullError):
                     while True:
                         await store.commit([], [Put(f"b/{written}", bytes(10_000))])
                         written += 1
                 assert 1 <= written < 4
                 assert len((await store.list("b/")).entries) == written
-                with pytest.raises(StoreFull, match="setquota"):
+                with pytest.raises(StoreFullError, match="setquota"):
                     await store.commit([], [Put("b/more", bytes(10_000))])
                 set_quota(server, nodes=1)
-                with pytest.raises(StoreFull, match=r"setquota -N NODES /dkronpy'.*deleting"):
+                with pytest.raises(StoreFullError, match=r"setquota -N NODES /dkronpy'.*deleting"):
                     await store.commit([], [Delete("a")])
                 set_quota(server, nodes=1_000)
                 await store.commit([], [Delete("a")])
@@ -236,13 +236,13 @@ class TestOutcomes:
             with server.client() as client:
                 client.delete(tree.key_path("a"))
                 client.create(tree.key_path("c"), b"1\nx")
-            with pytest.raises(Unavailable, match="something else has changed /dkronpy"):
+            with pytest.raises(StoreUnavailableError, match="something else has changed /dkronpy"):
                 await store.commit([], [Put("a", b"2")])
             await store.commit([Guard("a", 0)], [Put("a", b"3"), Put("c", b"3")])
             assert [entry.value for entry in (await store.list("")).entries] == [b"3", b"1", b"3"]
             with server.client() as client:
                 client.delete(tree.key_path("b"))
-            with pytest.raises(Unavailable, match="something else has changed /dkronpy"):
+            with pytest.raises(StoreUnavailableError, match="something else has changed /dkronpy"):
                 await store.list("")
             assert [entry.key for entry in (await store.list("")).entries] == ["a", "c"]
 
@@ -312,7 +312,7 @@ class TestEnsemble:
         async with connected(members[0].address) as store, connected(members[1].address) as other:
             for n in range(100):
                 revision = await store.commit([], [Put("a", b"%d" % n)])
-                assert await other.get("a") == Entry("a", b"%d" % n, revision)
+                assert await other.get("a") == StoreEntry("a", b"%d" % n, revision)
                 assert (await other.list("")).revision == revision
 
     async def test_a_leader_that_was_replaced_serves_no_old_data(self, tmp_path: Path) -> None:
@@ -331,7 +331,7 @@ class TestEnsemble:
                 )  # the requests should arrive before it continues; the result never depends on it
                 leader.resume()
                 entry, page = await reading
-            assert entry == Entry("a", b"", revision)
+            assert entry == StoreEntry("a", b"", revision)
             assert page.revision == revision
 
     @pytest.mark.full
@@ -339,9 +339,9 @@ class TestEnsemble:
         async with hasty(members) as store:
             for member in members[1:]:
                 member.kill()
-            with pytest.raises((Unavailable, OutcomeUnknown)):
+            with pytest.raises((StoreUnavailableError, OutcomeUnknownError)):
                 await store.commit([], [Put("a", b"")])
-            with pytest.raises(Unavailable):
+            with pytest.raises(StoreUnavailableError):
                 await store.get("a")
             for member in members[1:]:
                 await asyncio.to_thread(member.start)

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.alerts.channels import quiet_time
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.cli.alerts.channels import parse_quiet_time
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from tests.support.outside.fake_api import Answer, FakeServer, Request, problem
 from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.test_every_format import CHANNEL
@@ -38,7 +38,7 @@ def set_channel(dkron: Dkron, server: FakeServer, *options: str) -> dict[str, An
 
 def test_a_new_channel_has_only_what_is_given(dkron: Dkron, server: FakeServer) -> None:
     assert set_channel(dkron, server, "--mail", "a@b", "--mail", "c@d", "--default") == {
-        **dict.fromkeys(KINDS),
+        **dict.fromkeys(CHANNEL_KINDS),
         "mail": {"to": ["a@b", "c@d"]},
         "default": True,
     }
@@ -54,7 +54,7 @@ def test_what_is_not_given_stays(dkron: Dkron, server: FakeServer) -> None:
     rule = {"jobs": ["db-*"], "tags": {"role": "db"}}
     assert set_channel(dkron, server, "--job", "db-*", "--tag", "role=db") == {"rules": [rule]}
     assert set_channel(dkron, server, "--webhook", "https://a/") == {
-        **dict.fromkeys(KINDS),
+        **dict.fromkeys(CHANNEL_KINDS),
         "webhook": {"url": "https://a/"},
     }
 
@@ -206,7 +206,7 @@ def test_what_a_channel_lacks_is_said_at_once(dkron: Dkron, server: FakeServer) 
 )
 def test_quiet_times(text: str, schedule: str, duration: str, timezone: str | None) -> None:
     zone = {"timezone": timezone} if timezone else {}
-    assert quiet_time(text) == {"schedule": schedule, "duration": duration, **zone}
+    assert parse_quiet_time(text) == {"schedule": schedule, "duration": duration, **zone}
 
 
 @pytest.mark.parametrize("text", ["22-7", "24:00-07:00", "22:60-07:00", "22:00-24:01", "night", ""])

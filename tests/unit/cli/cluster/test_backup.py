@@ -9,11 +9,11 @@ import pytest
 
 from dkronpy.core.model.auth.credentials import SecretRecord
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.outage import NotifySettings
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
-from dkronpy.storage.backup.file import FORMAT, BackupWriter, Header, Value
+from dkronpy.storage.backup.file import FORMAT_VERSION, BackupHeader, BackupValue, BackupWriter
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from tests.unit.cli.conftest import Dkron, mentions
 
 
@@ -61,13 +61,13 @@ def test_backup_and_restore(dkron: Dkron, tmp_path: Path) -> None:
 
 def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path: Path) -> None:
     file, data, key = tmp_path / "backup", tmp_path / "data", b"k" * 32
-    sealing = Sealing(lambda: [key])
-    hook = ChannelRecord(Channel(), sealing.seal("ops", b"{}"), 1, "me", ("webhook.url",))
+    sealing = SecretCipher(lambda: [key])
+    hook = ChannelRecord(Channel(), sealing.encrypt("ops", b"{}"), 1, "me", ("webhook.url",))
     with BackupWriter(file) as writer:
-        writer.write(Header(FORMAT, "0.2.0", "", "embedded", "dkron", 1))
-        writer.write(Value("channels/ops", encode(hook)))
-        writer.write(Value("channels/plain", encode(ChannelRecord(Channel(), "", 1, "me"))))
-        writer.write(Value("secrets/db", encode(SecretRecord(sealing.seal("secret db", b"x"), "", 1, "me"))))
+        writer.write(BackupHeader(FORMAT_VERSION, "0.2.0", "", "embedded", "dkron", 1))
+        writer.write(BackupValue("channels/ops", encode(hook)))
+        writer.write(BackupValue("channels/plain", encode(ChannelRecord(Channel(), "", 1, "me"))))
+        writer.write(BackupValue("secrets/db", encode(SecretRecord(sealing.encrypt("secret db", b"x"), "", 1, "me"))))
         writer.finish()
 
     def warning(*options: str) -> str:
@@ -83,10 +83,10 @@ def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path
 
 def test_restore_names_the_jobs_whose_messages_have_no_receiver(dkron: Dkron, tmp_path: Path) -> None:
     with BackupWriter(tmp_path / "backup") as writer:
-        writer.write(Header(FORMAT, "0.2.0", "", "embedded", "dkron", 1))
-        writer.write(Value("channels/ops", encode(ChannelRecord(Channel(), "", 1, "me"))))
+        writer.write(BackupHeader(FORMAT_VERSION, "0.2.0", "", "embedded", "dkron", 1))
+        writer.write(BackupValue("channels/ops", encode(ChannelRecord(Channel(), "", 1, "me"))))
         for name, channel in {"a": "owner", "b": "pager", "c": "pager", "d": "ops"}.items():
-            writer.write(Value(f"jobs/{name}", encode(Job(name=name, notify=Notify(to=(channel,))))))
+            writer.write(BackupValue(f"jobs/{name}", encode(Job(name=name, notify=NotifySettings(to=(channel,))))))
         writer.finish()
     result = dkron("restore", str(tmp_path / "backup"), f"--data-dir={tmp_path / 'data'}")
     assert result.code == 0

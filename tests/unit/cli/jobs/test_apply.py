@@ -29,8 +29,8 @@ Apply = Callable[..., Result]
 @pytest.fixture
 def client(dkron: Dkron, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Client]:
     """A client of the server that `dkron` uses. Its time is fixed, and its answers don't depend on the load."""
-    monkeypatch.setattr(whatif, "PATIENCE", 600)
-    monkeypatch.setattr(whatif, "PATIENCE_WITH_OTHERS", 600)
+    monkeypatch.setattr(whatif, "CHANGED_JOBS_SECONDS", 600)
+    monkeypatch.setattr(whatif, "OTHER_JOBS_SECONDS", 600)
     stack = AsyncExitStack()
 
     async def serve() -> str:

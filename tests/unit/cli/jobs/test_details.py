@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from copy import deepcopy
 from typing import Any
 
-from dkronpy.api.base.shapes import job_shape
-from dkronpy.cli.jobs.details import job_fields
-from dkronpy.core.model.job import JobState, parse_job
+from dkronpy.api.base.schemas import describe_job as job_shape
+from dkronpy.cli.jobs.details import describe_job
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.model.job_state import JobState
 from tests.unit.cli.conftest import NOW
 
 TIME = "2026-11-20T12:00:00Z"
@@ -108,4 +109,4 @@ def test_every_field_of_a_job_changes_what_is_shown() -> None:
         changed = deepcopy(job)
         outer, _, name = path.rpartition(".")
         (changed[outer] if outer else changed)[name] = value
-        assert job_fields(changed, NOW) != job_fields(job, NOW), f"job show doesn't print {path}"
+        assert describe_job(changed, NOW) != describe_job(job, NOW), f"job show doesn't print {path}"

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.base import draft
-from dkronpy.cli.jobs.edit import written_fields
+from dkronpy.cli.base import editor
+from dkronpy.cli.jobs.edit import get_editable_fields
 from tests.support.outside.fake_api import Answer, FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -38,7 +38,7 @@ def editing(monkeypatch: pytest.MonkeyPatch) -> Editing:
             opened.append(path.read_text())
             path.write_text(edits[len(opened) - 1](opened[-1]))
 
-        monkeypatch.setattr(draft, "_open_editor", open_editor)
+        monkeypatch.setattr(editor, "_open_editor", open_editor)
         return opened
 
     return edit
@@ -63,7 +63,7 @@ def below_remarks(text: str) -> str:
 
 def test_only_what_people_set_is_shown() -> None:
     job: Any = make_job("a", success_count=5, tags={"role": "web"}, retry={"initial": "9s"}, newer={"field": 1})
-    assert written_fields(job) == {
+    assert get_editable_fields(job) == {
         "name": "a",
         "schedule": "@every 10s",
         "tags": {"role": "web"},
@@ -76,7 +76,7 @@ def test_only_what_people_set_is_shown() -> None:
 
 def test_variables_are_shown_as_an_object() -> None:
     job: Any = make_job("a", executor_config={"command": "date", "env": '{"A":"1"}'})
-    assert written_fields(job)["executor_config"] == {"command": "date", "env": {"A": "1"}}
+    assert get_editable_fields(job)["executor_config"] == {"command": "date", "env": {"A": "1"}}
 
 
 def test_a_change_is_written_and_shown(dkron: Dkron, server: FakeServer, tmp_path: Path, editing: Editing) -> None:

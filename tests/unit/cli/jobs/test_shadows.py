@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.features.migration.importer import mapped
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.importer import imported_job
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from tests.support.outside.fake_api import FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -51,7 +51,9 @@ def test_an_import_sets_counterparts_and_names_the_next_step(
     dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     counterpart = Counterpart(OldScheduler.CRON, "/bin/backup")
-    monkeypatch.setattr(mapped, "targeted", lambda job, _tags: dataclasses.replace(job, counterpart=counterpart))
+    monkeypatch.setattr(
+        imported_job, "with_target_tags", lambda job, _tags: dataclasses.replace(job, counterpart=counterpart)
+    )
     server.on("GET", "/v1", KNOWS)
     server.on("POST", "/v1/restore", [])
     server.on("PUT", "/v1/jobs/backup/counterpart", {})

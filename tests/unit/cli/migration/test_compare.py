@@ -13,15 +13,15 @@ import msgspec
 import pytest
 
 from dkronpy.cli.migration import compare_logs
-from dkronpy.features.migration.api.shapes import details_shape
-from dkronpy.features.migration.model.move import Observation, OldRun, Subject
+from dkronpy.features.migration.api.schemas import describe_details
+from dkronpy.features.migration.model.migration import MigratingJob, Observation, OldRun
 from tests.support.migration.comparing import DAY, MINUTE, START, TwoSides, two_sides
 from tests.support.outside.fake_api import Answer, FakeServer
 from tests.unit.cli.conftest import Dkron, mentions
 
 
 def details(sides: TwoSides) -> dict[str, Any]:
-    return msgspec.to_builtins(details_shape(sides.job, sides.move, sides.assess(), sides.record, output=True))
+    return msgspec.to_builtins(describe_details(sides.job, sides.move, sides.assess(), sides.record, output=True))
 
 
 @pytest.fixture(autouse=True)
@@ -106,7 +106,7 @@ def test_mistakes(dkron: Dkron, argv: list[str], message: str) -> None:
 class HostsDriver:
     """Reads the names of machines, on which every job has run each minute."""
 
-    def read(self, data: bytes, subjects: Sequence[Subject], _timezone: str) -> list[Observation]:
+    def read(self, data: bytes, subjects: Sequence[MigratingJob], _timezone: str) -> list[Observation]:
         if not data:
             raise ValueError("it should be a log")
         runs = tuple(OldRun(START + number * MINUTE) for number in range(1, 21))
@@ -116,7 +116,7 @@ class HostsDriver:
 
 @pytest.fixture
 def log(server: FakeServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(compare_logs, "driver_of", lambda _: HostsDriver())
+    monkeypatch.setattr(compare_logs, "load_driver", lambda _: HostsDriver())
     roles = {"backup": "db", "report": "web:1", "cleanup": "web"}
     server.on("GET", "/v1/jobs", [{"name": name, "tags": {"role": role}} for name, role in roles.items()])
     server.on("GET", "/v1/members", [{"Name": f"{role}1", "Tags": {"role": role}} for role in ("db", "web")])
@@ -136,7 +136,7 @@ def test_a_log_only_counts_for_the_jobs_of_its_machine(dkron: Dkron, server: Fak
 def test_a_long_log_is_sent_in_pieces(
     dkron: Dkron, server: FakeServer, log: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(compare_logs, "PIECE", 300)
+    monkeypatch.setattr(compare_logs, "TARGET_REQUEST_BYTES", 300)
     log.write_text("db1")
     dkron("compare", "--log", str(log))
     pieces = sent(server)

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import checked_job
+from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cli.migration import import_schedulers
 from dkronpy.features.migration.sources.cron import files
 from tests.support.outside.fake_api import FakeServer, Request
@@ -26,7 +26,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
     kept: dict[str, Any] = {}
 
     def restore(request: Request) -> list[Any]:
-        kept.update({job["name"]: checked_job(job, now=0).document() for job in request.body})
+        kept.update({job["name"]: validate_job(job, now=0).to_document() for job in request.body})
         return []
 
     server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])

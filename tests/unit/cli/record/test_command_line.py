@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from dkronpy.cli.commands import build_parser
-from dkronpy.cli.record.command_line import OPTIONS, parse
+from dkronpy.cli.record.command_line import VALUE_OPTIONS, parse_record_arguments
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from dkronpy.cli.record.command_line import OPTIONS, parse
     ],
 )
 def test_reads_options_job_and_command(line: str, options: dict[str, str], command: str) -> None:
-    wanted = parse(line.split())
+    wanted = parse_record_arguments(line.split())
     assert wanted is not None
     assert (wanted.job, wanted.options, wanted.command) == ("job", options, command.split())
 
@@ -41,13 +41,13 @@ def test_reads_options_job_and_command(line: str, options: dict[str, str], comma
     ],
 )
 def test_leaves_everything_else_to_argparse(line: str) -> None:
-    assert parse(line.split()) is None
+    assert parse_record_arguments(line.split()) is None
 
 
 def test_argparse_knows_the_same_options() -> None:
     commands = next(action for action in build_parser()._actions if isinstance(action, argparse._SubParsersAction))
     known = {name for action in commands.choices["record"]._actions for name in action.option_strings}
-    assert known - {"-h", "--help", "--format"} == set(OPTIONS)
+    assert known - {"-h", "--help", "--format"} == set(VALUE_OPTIONS)
 
 
 def test_loads_only_what_is_quick_to_load() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.cluster.config import addresses, load
 from dkronpy.cluster.config.addresses import (
-    Address,
+    HostPort,
     default_interface,
     interface_addresses,
     parse_address,
@@ -19,17 +19,17 @@ from dkronpy.cluster.config.addresses import (
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        (":8080", Address("0.0.0.0", 8080)),
-        ("host", Address("host", 99)),
-        ("host:0", Address("host", 0)),
-        ("a_b.example.com.:65535", Address("a_b.example.com.", 65535)),
-        ("10.0.0.1", Address("10.0.0.1", 99)),
-        ("10.0.0.1:1", Address("10.0.0.1", 1)),
-        ("::1", Address("::1", 99)),
-        ("[::1]", Address("::1", 99)),
-        ("[::1]:8080", Address("::1", 8080)),
-        ("[fe80::1%eth0]:1", Address("fe80::1%eth0", 1)),
-        (" host:1 ", Address("host", 1)),
+        (":8080", HostPort("0.0.0.0", 8080)),
+        ("host", HostPort("host", 99)),
+        ("host:0", HostPort("host", 0)),
+        ("a_b.example.com.:65535", HostPort("a_b.example.com.", 65535)),
+        ("10.0.0.1", HostPort("10.0.0.1", 99)),
+        ("10.0.0.1:1", HostPort("10.0.0.1", 1)),
+        ("::1", HostPort("::1", 99)),
+        ("[::1]", HostPort("::1", 99)),
+        ("[::1]:8080", HostPort("::1", 8080)),
+        ("[fe80::1%eth0]:1", HostPort("fe80::1%eth0", 1)),
+        (" host:1 ", HostPort("host", 1)),
     ],
 )
 def test_forms(text, expected):
@@ -88,7 +88,7 @@ def test_invalid_addresses(text):
     ],
 )
 def test_reach(host, loopback, unspecified):
-    assert (Address(host, 1).loopback, Address(host, 1).unspecified) == (loopback, unspecified)
+    assert (HostPort(host, 1).is_loopback, HostPort(host, 1).is_unspecified) == (loopback, unspecified)
 
 
 @pytest.fixture
@@ -106,19 +106,19 @@ def machine(monkeypatch):
 
 def test_templates(machine):
     machine(lo="127.0.0.1", docker="172.17.0.1", wan="10.0.0.7", up="8.8.8.8")
-    assert parse_address("{{ GetPrivateIP }}", 5) == Address("10.0.0.7", 5)
-    assert parse_address("{{GetPrivateIP}}:8946", 5) == Address("10.0.0.7", 8946)
-    assert parse_address("{{ GetPublicIP }}:1", 5) == Address("8.8.8.8", 1)
-    assert parse_address('{{ GetInterfaceIP "docker" }}:1', 5) == Address("172.17.0.1", 1)
-    assert parse_address("{{ GetInterfaceIP 'lo' }}", 5) == Address("127.0.0.1", 5)
+    assert parse_address("{{ GetPrivateIP }}", 5) == HostPort("10.0.0.7", 5)
+    assert parse_address("{{GetPrivateIP}}:8946", 5) == HostPort("10.0.0.7", 8946)
+    assert parse_address("{{ GetPublicIP }}:1", 5) == HostPort("8.8.8.8", 1)
+    assert parse_address('{{ GetInterfaceIP "docker" }}:1', 5) == HostPort("172.17.0.1", 1)
+    assert parse_address("{{ GetInterfaceIP 'lo' }}", 5) == HostPort("127.0.0.1", 5)
     assert reachable_ip() == "10.0.0.7"
 
 
 def test_templates_on_a_machine_without_ipv4(machine):
     machine({"vpn": "fd00::9", "wan": "fd00::7", "up": "2a00::1"}, lo="127.0.0.1")
-    assert parse_address("{{ GetPrivateIP }}:1", 5) == Address("fd00::7", 1)
-    assert parse_address("{{ GetPublicIP }}", 5) == Address("2a00::1", 5)
-    assert parse_address('{{ GetInterfaceIP "vpn" }}:1', 5) == Address("fd00::9", 1)
+    assert parse_address("{{ GetPrivateIP }}:1", 5) == HostPort("fd00::7", 1)
+    assert parse_address("{{ GetPublicIP }}", 5) == HostPort("2a00::1", 5)
+    assert parse_address('{{ GetInterfaceIP "vpn" }}:1', 5) == HostPort("fd00::9", 1)
 
 
 @pytest.mark.parametrize(

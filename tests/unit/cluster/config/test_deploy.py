@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from dkronpy.cluster.config import Backend, load
-from dkronpy.cluster.replication.files import DataDirectory
+from dkronpy.cluster.replication.data_directory import DataDirectory
 
 ROOT = Path(__file__).parents[4]
 KEY = "AAECAwQFBgcICQoLDA0ODw=="

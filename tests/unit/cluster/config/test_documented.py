@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from dkronpy.cluster.config import load
-from dkronpy.cluster.config.settings import KEYS
+from dkronpy.cluster.config.settings import SETTING_KEYS
 
 ROOT = Path(__file__).parents[4]
 KEY = "AAECAwQFBgcICQoLDA0ODw=="
@@ -30,7 +30,7 @@ def blocks() -> Iterator[tuple[str, str]]:
 
 
 def has_settings(text: str) -> bool:
-    return any(name in KEYS and name not in SHARED_WITH_JOBS for name in re.findall(r"(?m)^([\w-]+):", text))
+    return any(name in SETTING_KEYS and name not in SHARED_WITH_JOBS for name in re.findall(r"(?m)^([\w-]+):", text))
 
 
 SETTINGS = {place: text for place, text in blocks() if has_settings(text)}

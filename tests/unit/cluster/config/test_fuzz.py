@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.cluster.config import ConfigError, load
-from dkronpy.cluster.config.keys import IGNORED
-from dkronpy.cluster.config.settings import KEYS
+from dkronpy.cluster.config import SettingsError, load
+from dkronpy.cluster.config.keys import IGNORED_SETTINGS
+from dkronpy.cluster.config.settings import SETTING_KEYS
 from dkronpy.cluster.config.tokens import read_tokens
 
-NAMES = [*KEYS, *(key.flag for key in KEYS.values()), *IGNORED, "config", "nonsense"]
+NAMES = [*SETTING_KEYS, *(key.flag for key in SETTING_KEYS.values()), *IGNORED_SETTINGS, "config", "nonsense"]
 names = st.sampled_from(NAMES)
 anything = st.text(st.characters(), max_size=30)  # control characters and lone surrogates too
 likely = st.sampled_from(
@@ -67,7 +67,7 @@ def directory(tmp_path_factory):
 
 
 def attempt(argv, environ, search=()):
-    with contextlib.suppress(ConfigError):
+    with contextlib.suppress(SettingsError):
         load(argv, environ, search=search)
 
 

@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.cluster.config.go_template import FIELDS, GoTime, parse
+from dkronpy.cluster.config.go_template import TEMPLATE_FIELDS, TemplateTime, parse_go_template
 
 AT = 1_562_632_200_104_500_000
 """2019-07-09 00:30:00.1045"""
-VALUES = {name: f"<{name}>" for name in FIELDS} | {
-    "StartTime": GoTime(AT),
-    "FinishedAt": GoTime(None),
+VALUES = {name: f"<{name}>" for name in TEMPLATE_FIELDS} | {
+    "StartTime": TemplateTime(AT),
+    "FinishedAt": TemplateTime(None),
     "Success": "true",
 }
 
@@ -39,7 +39,7 @@ VALUES = {name: f"<{name}>" for name in FIELDS} | {
     ],
 )
 def test_rendered(template, text):
-    assert parse(template).render(VALUES.__getitem__) == text
+    assert parse_go_template(template).render(VALUES.__getitem__) == text
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_rendered(template, text):
 )
 def test_rejected(template, message):
     with pytest.raises(ValueError, match=r".") as caught:
-        parse(template)
+        parse_go_template(template)
     assert message in str(caught.value)
 
 
@@ -71,7 +71,7 @@ def test_rejected(template, message):
 )
 def test_any_text_is_parsed_or_rejected(parts):
     try:
-        template = parse("".join(parts))
+        template = parse_go_template("".join(parts))
     except ValueError:
         return
     assert isinstance(template.render(VALUES.__getitem__), str)
@@ -79,7 +79,7 @@ def test_any_text_is_parsed_or_rejected(parts):
 
 @given(st.text())
 def test_values_stay_text(value):
-    escaped = parse('{"text":"{{.Output}}"}').render(
+    escaped = parse_go_template('{"text":"{{.Output}}"}').render(
         (VALUES | {"Output": value}).__getitem__, lambda text: json.dumps(text)[1:-1]
     )
     assert json.loads(escaped) == {"text": value}
@@ -96,4 +96,4 @@ def test_values_stay_text(value):
     ],
 )
 def test_layouts_of_go(layout, text):
-    assert GoTime(AT).format(layout) == text
+    assert TemplateTime(AT).format(layout) == text

@@ -11,22 +11,22 @@ from pathlib import Path
 import pytest
 
 from dkronpy.cluster.config import (
-    Address,
     Backend,
-    ConfigError,
+    HostPort,
     LogFormat,
     LogLevel,
-    Profile,
+    NetworkProfile,
     Settings,
+    SettingsError,
     add_agent_arguments,
-    changes,
+    apply_reloadable,
+    diff_settings,
     load,
-    reloaded,
 )
-from dkronpy.cluster.config.keys import IGNORED, IGNORED_SWITCHES, ValueKind
-from dkronpy.cluster.config.loading import CONFIG
-from dkronpy.cluster.config.settings import KEYS
-from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
+from dkronpy.cluster.config.keys import IGNORED_SETTINGS, IGNORED_SWITCHES, ValueKind
+from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
+from dkronpy.cluster.config.settings import SETTING_KEYS
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
 from dkronpy.core.values.units import parse_duration
 from tests.support.mentions import Mentions
 
@@ -39,7 +39,7 @@ def settings(*argv, environ=None, search=()):
 
 
 def error_of(*argv, environ=None, search=()):
-    with pytest.raises(ConfigError) as caught:
+    with pytest.raises(SettingsError) as caught:
         load(argv, environ or {}, search=search)
     return str(caught.value)
 
@@ -64,7 +64,7 @@ def test_defaults():
     assert found.history == "sqlite:dkron.data/history.db"
     assert found.history_file == Path("dkron.data/history.db")
     assert found.backend is Backend.EMBEDDED
-    assert found.profile is Profile.LAN
+    assert found.profile is NetworkProfile.LAN
     assert found.log_level is LogLevel.INFO
     assert found.log_format is LogFormat.TEXT
     assert found.lost_after == parse_duration("2m")
@@ -74,11 +74,11 @@ def test_defaults():
     assert found.tokens == ()
     assert loaded.warnings == ()
     assert loaded.file is None
-    assert set(loaded.source) == set(KEYS)
+    assert set(loaded.source) == set(SETTING_KEYS)
     assert set(loaded.source.values()) == {"default"}
 
 
-WITH_PLAIN_DEFAULT = [key for key in KEYS.values() if not key.about.default and key.default != "none"]
+WITH_PLAIN_DEFAULT = [key for key in SETTING_KEYS.values() if not key.info.default and key.default != "none"]
 
 
 @pytest.mark.parametrize("key", WITH_PLAIN_DEFAULT, ids=lambda key: key.name)
@@ -274,7 +274,7 @@ def test_the_password_for_the_history():
 
 
 def test_lists(tmp_path):
-    expected = (Address("10.0.0.2", 8946), Address("10.0.0.3", 9000))
+    expected = (HostPort("10.0.0.2", 8946), HostPort("10.0.0.3", 9000))
     assert settings("--join", "10.0.0.2", "--join=10.0.0.3:9000").join == expected
     assert settings("--join", "10.0.0.2, 10.0.0.3:9000").join == expected
     assert settings(environ={"DKRON_JOIN": "10.0.0.2,10.0.0.3:9000"}).join == expected
@@ -414,12 +414,12 @@ def test_keys_and_values_as_people_write_them(text, encoding, tmp_path):
 
 @pytest.mark.parametrize("text", ["h1 h2:1", "h1;h2:1", " h1 ,  h2:1 ", '"h1", "h2:1"', "'h1 h2:1'", "h1\n  h2:1"])
 def test_separators_of_lists(text, tmp_path):
-    expected = (Address("h1", 8946), Address("h2", 1))
+    expected = (HostPort("h1", 8946), HostPort("h2", 1))
     assert settings("--join", text).join == settings(environ={"DKRON_JOIN": text}).join == expected
     write(tmp_path, json.dumps({"join": text}), "dkron.json")
     assert settings(search=[tmp_path]).join == expected
     lo = '{{ GetInterfaceIP "lo" }}'
-    assert settings("--join", f"{lo}:1 h2").join == (Address("127.0.0.1", 1), Address("h2", 8946))
+    assert settings("--join", f"{lo}:1 h2").join == (HostPort("127.0.0.1", 1), HostPort("h2", 8946))
 
 
 def test_tags_in_one_text(tmp_path):
@@ -543,12 +543,12 @@ def test_environment():
     assert settings(environ={"DKRON_RPC_PORT": "1"}).rpc_port == 1
 
 
-@pytest.mark.parametrize("name", IGNORED)
+@pytest.mark.parametrize("name", IGNORED_SETTINGS)
 def test_keys_of_dkron_without_effect_only_warn(name, tmp_path):
     switch = name in IGNORED_SWITCHES
     loaded = load([f"--{name}", *([] if switch else ["value"]), "--region=eu"], {}, search=[])
     assert loaded.settings.region == "eu"
-    assert loaded.warnings == (f"--{name}: Dkron's {name} has no effect here: {IGNORED[name]}",)
+    assert loaded.warnings == (f"--{name}: Dkron's {name} has no effect here: {IGNORED_SETTINGS[name]}",)
     assert load([f"--{name}=false"], {}, search=[]).warnings == loaded.warnings
     variable = f"DKRON_{name.upper().replace('-', '_')}"
     assert load([], {variable: "x"}, search=[]).warnings[0].startswith(f"{variable}: Dkron's {name} ")
@@ -557,8 +557,8 @@ def test_keys_of_dkron_without_effect_only_warn(name, tmp_path):
 
 
 def test_ignored_keys_are_not_settings():
-    assert not set(IGNORED) & set(KEYS)
-    assert set(IGNORED) >= IGNORED_SWITCHES
+    assert not set(IGNORED_SETTINGS) & set(SETTING_KEYS)
+    assert set(IGNORED_SETTINGS) >= IGNORED_SWITCHES
 
 
 def test_secrets_are_not_shown():
@@ -613,7 +613,7 @@ def test_what_a_node_allows(tmp_path):
     found = settings(search=[tmp_path])
     assert (found.allow_su, found.allow_commands) == (("backup", "www-*"), ("/opt/backup *", "df | tail -n 1"))
     assert settings(environ={"DKRON_ALLOW_COMMANDS": "a b\nc"}).allow_commands == ("a b", "c")
-    assert changes(settings(), found) == ({"allow-su", "allow-commands"}, frozenset())
+    assert diff_settings(settings(), found) == ({"allow-su", "allow-commands"}, frozenset())
     assert settings("--allow-executors=docker,my-own").allow_executors == ("docker", "my-own")
     for option, message in (
         ("--allow-su=", "nothing … none"),
@@ -645,9 +645,9 @@ def test_both_rules_are_reported_at_once():
 
 def test_advertised():
     found = settings("--bind-addr", "127.0.0.5:1000", "--rpc-port", "7000")
-    assert found.advertise_addr == Address("127.0.0.5", 1000)
+    assert found.advertise_addr == HostPort("127.0.0.5", 1000)
     assert found.advertise_rpc_port == 7000
-    assert settings("--bind-addr", "127.0.0.5:1000", "--advertise-addr", "h").advertise_addr == Address("h", 1000)
+    assert settings("--bind-addr", "127.0.0.5:1000", "--advertise-addr", "h").advertise_addr == HostPort("h", 1000)
     assert settings("--advertise-rpc-port", "0").advertise_rpc_port == 6868
     assert settings("--advertise-rpc-port", "9").advertise_rpc_port == 9
     text = error_of("--bind-addr=:1", "--allow-unencrypted", "--advertise-addr=0.0.0.0")
@@ -655,7 +655,7 @@ def test_advertised():
 
 
 def test_settings_made_directly():
-    found = Settings(server=True, http_addr=Address("127.0.0.1", 0), data_dir=Path("/x"), tags={"a": "b"})
+    found = Settings(server=True, http_addr=HostPort("127.0.0.1", 0), data_dir=Path("/x"), tags={"a": "b"})
     assert found.history_file == Path("/x/history.db")
     assert found.tags == {"a": "b"}
     with pytest.raises(ValueError, match="frozen"):
@@ -698,7 +698,7 @@ def test_retention_without_limits(tmp_path, what):
     write(tmp_path, f"{name}: none")
     variable = {f"DKRON_{field.upper()}": "none"}
     for found in (settings(f"--{name}=none"), settings(environ=variable), settings(search=[tmp_path])):
-        assert getattr(found, field) == {"count": MOST_RUNS, "output": NO_LIMIT}.get(what)
+        assert getattr(found, field) == {"count": UNLIMITED_RUNS, "output": UNLIMITED_AGE_OR_SIZE}.get(what)
 
 
 @pytest.mark.parametrize(("what", "zero"), [*((what, "0") for what in RETENTION), ("age", "0s"), ("size", "0MB")])
@@ -712,11 +712,11 @@ def test_retention_of_zero_is_rejected(tmp_path, what, zero):
 def test_changes(tmp_path):
     file = write(tmp_path, "read one-long-enough-token", "tokens")
     old = settings("--http-token-file", str(file))
-    assert changes(old, old) == (frozenset(), frozenset())
+    assert diff_settings(old, old) == (frozenset(), frozenset())
     file.write_text("write one-long-enough-token")
-    assert changes(old, settings("--http-token-file", str(file))) == ({"http-token-file"}, frozenset())
+    assert diff_settings(old, settings("--http-token-file", str(file))) == ({"http-token-file"}, frozenset())
     new = settings("--tag=a=b", "--log-level=debug", "--rpc-port=1", "--bind-addr=127.0.0.2")
-    assert changes(old, new) == (
+    assert diff_settings(old, new) == (
         {"tags", "log-level", "http-token-file"},
         {"rpc-port", "advertise-rpc-port", "etcd-port", "bind-addr", "advertise-addr"},
     )
@@ -726,18 +726,18 @@ def test_help_describes_every_flag():
     parser = argparse.ArgumentParser("dkron agent")
     add_agent_arguments(parser)
     text = parser.format_help()
-    for key in (*KEYS.values(), CONFIG):
+    for key in (*SETTING_KEYS.values(), CONFIG_FILE_KEY):
         assert f"--{key.flag}" in text
-        assert key.about.meaning.split()[0] in text
+        assert key.info.description.split()[0] in text
 
 
 def test_documentation_has_every_key():
     rows = dict(re.findall(r"^\| `--([a-z-]+)` \|(.*)\|$", DOCS.read_text(), re.MULTILINE))
     expected = {}
-    for key in (*KEYS.values(), CONFIG):
-        name = "–" if key is CONFIG else f"`{key.name}`"
-        reloadable = "yes" if key.about.reloadable else "no"
-        expected[key.flag] = (f"`{key.variable}`", name, key.default, key.about.meaning, reloadable)
+    for key in (*SETTING_KEYS.values(), CONFIG_FILE_KEY):
+        name = "–" if key is CONFIG_FILE_KEY else f"`{key.name}`"
+        reloadable = "yes" if key.info.reloadable else "no"
+        expected[key.flag] = (f"`{key.variable}`", name, key.default, key.info.description, reloadable)
     found = {}
     for flag, row in rows.items():
         cells = [cell.strip() for cell in re.split(r"(?<!\\)\|", row)]
@@ -747,7 +747,7 @@ def test_documentation_has_every_key():
 
 def test_documentation_names_every_ignored_key():
     text = DOCS.read_text()
-    assert [name for name in IGNORED if f"`{name}`" not in text] == []
+    assert [name for name in IGNORED_SETTINGS if f"`{name}`" not in text] == []
 
 
 DKRON_1 = """
@@ -857,13 +857,16 @@ def test_templates_are_checked():
 def test_reports_change_at_run_time():
     old = settings("--rpc-port=1")
     new = settings("--rpc-port=2", "--mail-host=h", "--webhook-headers=a:b")
-    assert changes(old, new) == ({"mail-host", "webhook-headers"}, {"rpc-port", "advertise-rpc-port", "etcd-port"})
-    found = reloaded(old, new)
+    assert diff_settings(old, new) == (
+        {"mail-host", "webhook-headers"},
+        {"rpc-port", "advertise-rpc-port", "etcd-port"},
+    )
+    found = apply_reloadable(old, new)
     assert (found.rpc_port, found.mail_host, found.webhook_headers) == (1, "h", (("a", "b"),))
 
 
 def test_kinds():
-    kinds = {name: key.kind for name, key in KEYS.items()}
+    kinds = {name: key.kind for name, key in SETTING_KEYS.items()}
     assert {name for name, kind in kinds.items() if kind is ValueKind.LIST} == {
         "standby-of",
         "backend-machine",

@@ -6,7 +6,7 @@ import hashlib
 
 import pytest
 
-from dkronpy.cluster.config import ConfigError, Scope, Token, load
+from dkronpy.cluster.config import FileToken, SettingsError, TokenScope, load
 from dkronpy.cluster.config.tokens import read_tokens
 
 LONG = "0123456789abcdef"
@@ -32,8 +32,8 @@ def test_tokens(file):
     found = read_tokens(file(f"# all of them\nread {LONG}r\n\n  write\t{LONG}w deploy # of the pipeline\r\n"))
     assert found.problems == found.warnings == ()
     assert found.tokens == (
-        Token(Scope.READ, "token-2", digest(f"{LONG}r")),
-        Token(Scope.WRITE, "deploy", digest(f"{LONG}w")),
+        FileToken(TokenScope.READ, "token-2", digest(f"{LONG}r")),
+        FileToken(TokenScope.WRITE, "deploy", digest(f"{LONG}w")),
     )
     assert LONG not in repr(found)
 
@@ -60,7 +60,7 @@ def test_problems_name_the_line_and_never_the_token(file, content, message):
     assert message in problem
     assert problem.startswith(str(path))
     assert LONG not in problem
-    with pytest.raises(ConfigError, match=r"^--http-token-file: "):
+    with pytest.raises(SettingsError, match=r"^--http-token-file: "):
         load(["--http-token-file", str(path)], {}, search=[])
 
 
@@ -69,11 +69,13 @@ def test_a_comment_begins_after_white_space(file):
     for line in (f'write "{token}" deploy # for it', f"WRITE '{token}' 'deploy'"):
         found = read_tokens(file(line))
         assert (found.tokens, found.problems, found.warnings) == (
-            (Token(Scope.WRITE, "deploy", digest(token)),),
+            (FileToken(TokenScope.WRITE, "deploy", digest(token)),),
             (),
             (),
         )
-    assert read_tokens(file(f"write {token} deploy#2")).tokens[0] == Token(Scope.WRITE, "deploy#2", digest(token))
+    assert read_tokens(file(f"write {token} deploy#2")).tokens[0] == FileToken(
+        TokenScope.WRITE, "deploy#2", digest(token)
+    )
 
 
 def test_tokens_of_earlier_versions_stay_valid(file):
@@ -81,11 +83,11 @@ def test_tokens_of_earlier_versions_stay_valid(file):
     found = read_tokens(file(f'write {LONG}#old deploy\nread "{LONG}r" r\nread {LONG}x#for my laptop\n'))
     assert found.problems == ()
     assert set(found.tokens) == {
-        Token(Scope.WRITE, "deploy", digest(f"{LONG}#old")),
-        Token(Scope.WRITE, "deploy", digest(LONG)),
-        Token(Scope.READ, "r", digest(f"{LONG}r")),
-        Token(Scope.READ, "r", digest(f'"{LONG}r"')),
-        Token(Scope.READ, "token-3", digest(f"{LONG}x")),
+        FileToken(TokenScope.WRITE, "deploy", digest(f"{LONG}#old")),
+        FileToken(TokenScope.WRITE, "deploy", digest(LONG)),
+        FileToken(TokenScope.READ, "r", digest(f"{LONG}r")),
+        FileToken(TokenScope.READ, "r", digest(f'"{LONG}r"')),
+        FileToken(TokenScope.READ, "token-3", digest(f"{LONG}x")),
     }
     (both, comment) = found.warnings
     assert "line 1: the # is part of the token: put a blank before it if it starts a comment" in both
@@ -100,8 +102,8 @@ def test_the_beginning_of_a_token_is_no_token_if_it_is_short_or_means_another(fi
     assert "no longer accepted" in warning
     found = read_tokens(file(f"write {LONG}#1\nread {LONG}")).tokens
     assert [(token.scope, token.digest) for token in found] == [
-        (Scope.WRITE, digest(f"{LONG}#1")),
-        (Scope.READ, digest(LONG)),
+        (TokenScope.WRITE, digest(f"{LONG}#1")),
+        (TokenScope.READ, digest(LONG)),
     ]
     assert len(read_tokens(file(f"write {LONG}#1\nread {LONG}#2")).tokens) == 2
 
@@ -132,11 +134,11 @@ def test_the_name_before_the_token(file):
 
 
 def test_no_file(tmp_path):
-    with pytest.raises(ConfigError, match=r"--http-token-file: .*/none: can't be read: No such file or directory"):
+    with pytest.raises(SettingsError, match=r"--http-token-file: .*/none: can't be read: No such file or directory"):
         load(["--http-token-file", str(tmp_path / "none")], {}, search=[])
     assert "Is a directory" in read_tokens(tmp_path).problems[0]
 
 
 def test_a_missing_home_directory():
-    with pytest.raises(ConfigError, match=r"^--http-token-file: .*no such home directory[^\n]*$"):
+    with pytest.raises(SettingsError, match=r"^--http-token-file: .*no such home directory[^\n]*$"):
         load(["--http-token-file", "~no-such-user/tokens"], {}, search=[])

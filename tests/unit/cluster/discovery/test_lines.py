@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.cluster.join_command import join_command
-from dkronpy.cluster.config import Address, ConfigError, changes, load
+from dkronpy.api.cluster.join_command import build_join_command
+from dkronpy.cluster.config import HostPort, SettingsError, diff_settings, load
 from dkronpy.cluster.discovery.lines import parse_line
-from dkronpy.cluster.discovery.providers import Lookup
+from dkronpy.cluster.discovery.providers import ProviderLookup
 
-PODS = Lookup("k8s", {"label_selector": "app=dkron,component=server", "namespace": "cron"})
+PODS = ProviderLookup("k8s", {"label_selector": "app=dkron,component=server", "namespace": "cron"})
 LINE = 'provider=k8s label_selector="app=dkron,component=server" namespace=cron'
 HELM = '"provider=k8s label_selector=""app=dkron,component=server"" namespace=""cron"""'
 AWS = "provider=aws tag_key=a tag_value=b"
@@ -35,8 +35,8 @@ def test_a_line_as_a_flag_and_a_variable(text):
 @pytest.mark.parametrize("line", [LINE, HELM])
 def test_lines_between_addresses(line):
     settings = loaded(DKRON_RETRY_JOIN=f"a b:1, {line},{AWS},c").settings
-    tagged = Lookup("aws", {"tag_key": "a", "tag_value": "b"})
-    assert settings.retry_join == (Address("a", 8946), Address("b", 1), PODS, tagged, Address("c", 8946))
+    tagged = ProviderLookup("aws", {"tag_key": "a", "tag_value": "b"})
+    assert settings.retry_join == (HostPort("a", 8946), HostPort("b", 1), PODS, tagged, HostPort("c", 8946))
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_values(written, value):
 def test_defaults():
     assert parse_line('provider=k8s namespace=""')["namespace"] == "default"
     assert (parse_line(AWS)["addr_type"], parse_line(AWS)["service"]) == ("private_v4", "ec2")
-    assert parse_line("provider=mdns service=_dkron._tcp").listening == 5
+    assert parse_line("provider=mdns service=_dkron._tcp").listen_seconds == 5
 
 
 def test_what_dkron_overlooks_gets_a_warning():
@@ -102,7 +102,7 @@ def test_what_dkron_overlooks_gets_a_warning():
     ],
 )
 def test_invalid_lines(line, message):
-    with pytest.raises(ConfigError) as caught:
+    with pytest.raises(SettingsError) as caught:
         loaded("--retry-join", line)
     assert message in str(caught.value)
 
@@ -121,7 +121,7 @@ def test_invalid_lines(line, message):
     ],
 )
 def test_errors_have_no_secrets(argv):
-    with pytest.raises(ConfigError) as caught:
+    with pytest.raises(SettingsError) as caught:
         loaded(*argv)
     assert SECRET not in str(caught.value)
 
@@ -132,21 +132,21 @@ def test_settings_and_join_commands_have_no_secrets(tmp_path):
     assert len(result.warnings) == 2
     assert str(result.settings.lookups[0]) == AWS
     assert SECRET not in repr(result)
-    assert SECRET not in repr(join_command(result.settings, [], "", agent=False))
+    assert SECRET not in repr(build_join_command(result.settings, [], "", agent=False))
 
 
 def test_a_changed_secret_needs_a_restart():
     old, new = (loaded("--retry-join", f"provider=hetzner api_token={token}").settings for token in "ab")
-    assert changes(old, new) == (set(), {"retry-join"})
+    assert diff_settings(old, new) == (set(), {"retry-join"})
 
 
 @given(st.lists(st.sampled_from([*"\"'=,\\ \n", "provider=k8s", "provider=mdns", " service=", " timeout=", "a", "1"])))
 def test_any_text_gives_settings_or_an_error(parts):
-    with contextlib.suppress(ConfigError):
+    with contextlib.suppress(SettingsError):
         loaded(DKRON_RETRY_JOIN="".join(parts))
 
 
 def test_a_line_that_the_shell_has_split():
-    with pytest.raises(ConfigError) as caught:
+    with pytest.raises(SettingsError) as caught:
         loaded("--retry-join", *LINE.split(), "--server")
     assert re.fullmatch(r"--retry-join: [^=]*single quotes", str(caught.value))

@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cluster.election.claims import Claims, Deposed
+from dkronpy.cluster.election.claims import ClaimPolicy, LeadershipLostError
 from dkronpy.cluster.election.election import Election
 from dkronpy.cluster.election.leadership import Leadership
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.records import Epoch
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.store.contract import Entry
+from dkronpy.storage.store.contract import StoreEntry
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
 KEYS = Keys("dkron")
@@ -48,7 +48,7 @@ class Connections:
 
     def send(self, peer: str, message: dict[str, Any]) -> None:
         if peer in self._up and not {peer, self._server.name} & self._server.cluster.unheard:
-            receive = self._server.cluster.servers[peer].election.received
+            receive = self._server.cluster.servers[peer].election.handle_message
             asyncio.get_running_loop().call_later(0.001, receive, self._server.name, message)
 
     def keep(self, _: asyncio.TaskGroup, addresses: Collection[str]) -> None:
@@ -66,7 +66,7 @@ class Term:
 
     def __init__(self, server: Server, epoch: Versioned[Epoch]) -> None:
         self._stopped = asyncio.Event()
-        self._refused: Deposed | None = None
+        self._refused: LeadershipLostError | None = None
         self._server = server
         server.cluster.terms.append((now(), server.name, epoch.value.epoch))
 
@@ -79,7 +79,7 @@ class Term:
     def stop(self) -> None:
         self._stopped.set()
 
-    def refuse(self, why: Deposed) -> None:
+    def refuse(self, why: LeadershipLostError) -> None:
         self._refused = why
         self.stop()
 
@@ -102,9 +102,9 @@ class Server:
             KEYS,
             self.mirror,
             election=self.election,
-            unable=lambda: None if self.able and self.mirror.healthy else "it can't",
-            begin=lambda epoch: Term(self, epoch),
-            claims=Claims(now(), random.Random(name)),
+            why_ineligible=lambda: None if self.able and self.mirror.healthy else "it can't",
+            create_term=lambda epoch: Term(self, epoch),
+            claims=ClaimPolicy(now(), random.Random(name)),
         )
         self._task = asyncio.create_task(self._run())
 
@@ -180,7 +180,7 @@ class Servers:
         assert leader is not None
         return leader
 
-    async def restore(self, entries: dict[str, Entry], revision: int, *, downtime: float = 4) -> None:
+    async def restore(self, entries: dict[str, StoreEntry], revision: int, *, downtime: float = 4) -> None:
         """Stop the store and start it again with this content."""
         for server in self.servers.values():
             server.store.cut()

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.cluster.election.clocks import VALID, Clocks, Jumps
-from dkronpy.cluster.rpc.channel import Offset
+from dkronpy.cluster.election.clocks import MEASUREMENT_TTL_SECONDS, ClockJumpDetector, PeerClocks
+from dkronpy.cluster.rpc.channel import ClockOffset
 from dkronpy.core.values.units import SECOND
 
 
-def seen(*ahead: float, error: float = 0.0) -> Clocks:
+def seen(*ahead: float, error: float = 0.0) -> PeerClocks:
     """Return the clocks of a server that measured its peers this many seconds ahead of it."""
-    clocks = Clocks(lambda: 0)
+    clocks = PeerClocks(lambda: 0)
     for number, seconds in enumerate(ahead):
-        clocks.measured(f"n{number}", Offset(int(seconds * SECOND), int(error * SECOND)), 0.0)
+        clocks.record_offset(f"n{number}", ClockOffset(int(seconds * SECOND), int(error * SECOND)), 0.0)
     return clocks
 
 
@@ -26,9 +26,9 @@ def seen(*ahead: float, error: float = 0.0) -> Clocks:
 )  # fmt: skip
 def test_distance_from_the_median(ahead: tuple[float, ...], off: float) -> None:
     clocks = seen(*ahead)
-    assert clocks.off(1.0) / SECOND == pytest.approx(off)
+    assert clocks.skew_from_median(1.0) / SECOND == pytest.approx(off)
     assert (clocks.fault(1.0) is None) == (abs(off) <= 1)
-    assert clocks.worst(1.0) == max(map(abs, ahead), default=0)
+    assert clocks.max_skew_seconds(1.0) == max(map(abs, ahead), default=0)
 
 
 def test_the_fault_says_whether_the_clock_is_ahead_or_behind() -> None:
@@ -55,26 +55,26 @@ def test_ignores_slow_answers() -> None:
 
 def test_ignores_old_measurements() -> None:
     clocks = seen(5, 5)
-    assert clocks.fault(VALID) is not None
-    assert clocks.fault(VALID + 1) is None
-    assert clocks.worst(VALID + 1) == 0
+    assert clocks.fault(MEASUREMENT_TTL_SECONDS) is not None
+    assert clocks.fault(MEASUREMENT_TTL_SECONDS + 1) is None
+    assert clocks.max_skew_seconds(MEASUREMENT_TTL_SECONDS + 1) == 0
 
 
 def test_a_clock_change_is_noticed_before_the_next_comparison() -> None:
     apart = 0
-    clocks = Clocks(lambda: apart)
+    clocks = PeerClocks(lambda: apart)
     for peer in ("n1", "n2"):
-        clocks.measured(peer, Offset(0, 0), 0.0)
+        clocks.record_offset(peer, ClockOffset(0, 0), 0.0)
     apart = 3600 * SECOND
     assert "3600.0 s ahead" in (clocks.fault(1.0) or "")
-    assert clocks.off(1.0) == 3600 * SECOND
-    clocks.measured("n1", Offset(-10, 0), 2.0)
+    assert clocks.skew_from_median(1.0) == 3600 * SECOND
+    clocks.record_offset("n1", ClockOffset(-10, 0), 2.0)
     apart = 0
     assert clocks.fault(3.0) is None
 
 
 def test_reports_a_clock_jump_once_but_not_slewing() -> None:
-    jumps = Jumps(0)
+    jumps = ClockJumpDetector(0)
     assert [jumps.check(SECOND // 2 * step) for step in range(1, 10)] == [0] * 9
     assert jumps.check(3600 * SECOND) == 3600 * SECOND - SECOND // 2 * 9
     assert jumps.check(3600 * SECOND) == 0

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cluster.election.raft import BadMessage, Raft, check
+from dkronpy.cluster.election.raft import InvalidRaftMessageError, Raft, validate_message
 
 
 class Clock:
@@ -39,7 +39,7 @@ class Servers:
         for name in self.names:
             for other in self.names:
                 if other != name:
-                    self.all[name].connected(other)
+                    self.all[name].on_connect(other)
 
     def _make(self, name: str) -> Raft:
         others = [other for other in self.names if other != name]
@@ -61,7 +61,7 @@ class Servers:
         clock.now += 0.002
 
     def leaders(self) -> list[str]:
-        return [name for name, election in self.all.items() if election.elected and name not in self.stopped]
+        return [name for name, election in self.all.items() if election.is_elected and name not in self.stopped]
 
     def wait_for_leader(self, seconds: float = 5) -> float:
         """Return the time until one of the running servers leads."""
@@ -76,7 +76,7 @@ class Servers:
         if noticed:
             for other, election in self.all.items():
                 if other != name:
-                    election.disconnected(name)
+                    election.on_disconnect(name)
 
 
 def test_elects_one_of_three_servers_and_keeps_it() -> None:
@@ -123,7 +123,7 @@ def test_a_returning_server_does_not_depose_the_leader() -> None:
     term = servers.all[leader].term
     servers.cut.clear()
     servers.run(0.15)
-    assert servers.all[leader].elected
+    assert servers.all[leader].is_elected
     assert servers.all[leader].term == term
 
 
@@ -164,5 +164,5 @@ HEARTBEAT = {"type": "append_entries", "term": 1, "commit_index": 1, "entries": 
     ],
 )  # fmt: skip
 def test_rejects_messages_with_data(message: object) -> None:
-    with pytest.raises(BadMessage):
-        check(message)
+    with pytest.raises(InvalidRaftMessageError):
+        validate_message(message)

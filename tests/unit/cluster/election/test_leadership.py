@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from dkronpy.cluster.election import leadership
-from dkronpy.cluster.election.claims import Claims
+from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.election.leadership import Leadership
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
@@ -48,7 +48,7 @@ async def is_cancelled_by_a_library(_: asyncio.Event) -> None:
 async def test_an_unexpected_end_of_leadership_is_logged_and_the_server_leads_again(
     fault, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(leadership, "RECLAIM", 0.0)
+    monkeypatch.setattr(leadership, "CLAIM_RETRY_SECONDS", 0.0)
     store, keys = MemoryStore(), Keys("dkron")
     await store.open()
     epochs = asyncio.Queue[int]()
@@ -61,8 +61,8 @@ async def test_an_unexpected_end_of_leadership_is_logged_and_the_server_leads_ag
     mirror = Mirror(store, keys)
     following = asyncio.create_task(mirror.run())
     server = Leadership(
-        "n1", store, keys, mirror, election=None, unable=lambda: None, begin=begin,
-        claims=Claims(time.monotonic(), random.Random(1)),
+        "n1", store, keys, mirror, election=None, why_ineligible=lambda: None, create_term=begin,
+        claims=ClaimPolicy(time.monotonic(), random.Random(1)),
     )  # fmt: skip
     running = asyncio.create_task(server.run())
     async with asyncio.timeout(60):

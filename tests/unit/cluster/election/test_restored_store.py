@@ -7,13 +7,14 @@ import time
 
 import pytest
 
-from dkronpy.cluster.election.claims import Outdated, claim, write_back
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.cluster.election.claims import OutdatedEpochError, claim_leadership, write_back_runs
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.mirror import EMPTY, Mirror
+from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror
 from dkronpy.storage.store.contract import Delete, Put
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.virtual_time import run
@@ -155,22 +156,22 @@ def test_nothing_is_written_back_once_another_server_has_led() -> None:
         mirror, data = Mirror(store, KEYS), store.data
         watching = asyncio.create_task(mirror.run())
         await mirror.loaded.wait()
-        await claim(store, KEYS, "s1", time.time_ns)
+        await claim_leadership(store, KEYS, "s1", time.time_ns)
         data.commit([], [Put(KEYS.job("a"), encode(Job("a", 1))), Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
         snapshot, revision = dict(data.entries), data.revision
         data.commit([], [group(8), Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
-        await mirror.reached(data.revision)
+        await mirror.wait_for_revision(data.revision)
         store.cut()
         data.entries, data.revision = snapshot, revision
         store.connect()
         await asyncio.sleep(10)
         assert mirror.rollback is not None
-        await claim(store, KEYS, "s2", time.time_ns)  # s2 has just started
+        await claim_leadership(store, KEYS, "s2", time.time_ns)  # s2 has just started
         data.commit([], [Put(KEYS.cursor(), encode(Cursor(20, "a", 8)))])
 
-        epoch = await claim(store, KEYS, "s1", time.time_ns)
-        await mirror.reached(epoch.revision)
-        await write_back(store, KEYS, mirror, epoch)
+        epoch = await claim_leadership(store, KEYS, "s1", time.time_ns)
+        await mirror.wait_for_revision(epoch.revision)
+        await write_back_runs(store, KEYS, mirror, epoch)
         assert KEYS.cursor.decode(data.entries[KEYS.cursor()].value) == Cursor(20, "a", 8)
         assert KEYS.run("a", 8) not in data.entries
         watching.cancel()
@@ -182,7 +183,7 @@ def test_a_leader_that_learns_of_a_higher_epoch_claims_a_newer_one() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
         leader = await servers.wait_for_leader()
-        leader.term.refuse(Outdated("n1", 1019))
+        leader.term.refuse(OutdatedEpochError("n1", 1019))
         await servers.until(lambda: leader.leads and servers.terms[-1][1:] == (leader.name, 1020), 1)
         await servers.close()
 
@@ -201,7 +202,7 @@ def test_an_empty_store_is_reported_and_not_written() -> None:
         await asyncio.sleep(10)
         assert (servers.leader(), data.entries) == (None, {})
         for server in servers.servers.values():
-            assert server.mirror.fault == EMPTY
+            assert server.mirror.fault == EMPTY_STORE_MESSAGE
             assert list(server.mirror.jobs) == ["a"]
         await servers.restore(snapshot, revision)
         await servers.wait_for_leader(20)

@@ -7,10 +7,10 @@ import random
 
 import pytest
 
-from dkronpy.cluster.election.claims import FRESH, Claims
-from dkronpy.cluster.election.election import PATIENCE
-from dkronpy.core.model.records import LEASE
-from dkronpy.storage.store.contract import renews
+from dkronpy.cluster.election.claims import LEASE_FRESH_SECONDS, ClaimPolicy
+from dkronpy.cluster.election.election import BOOTSTRAP_WAIT_SECONDS
+from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS
+from dkronpy.storage.store.contract import is_lease_renewal
 from tests.conftest import seeds
 from tests.support.storage.memory_store import Fault
 from tests.support.virtual_time import run
@@ -34,7 +34,7 @@ async def part(servers: Servers) -> Server:
     other = next(server for server in servers.servers.values() if server is not leader)
     other.leadership._raft_transferred_at = now()  # it hands the election back to the leader a second later
     late_heartbeats(other)
-    await servers.until(lambda: other.election.raft.elected, 0.1)
+    await servers.until(lambda: other.election.raft.is_elected, 0.1)
     return leader
 
 
@@ -54,11 +54,11 @@ def test_a_server_whose_watch_is_stuck_neither_follows_the_leader_nor_replaces_i
         stuck, healthy = (server for server in servers.servers.values() if server is not leader)
         stuck.mirror._apply = lambda events: None
         terms = len(servers.terms)
-        await asyncio.sleep(LEASE)
+        await asyncio.sleep(LEASE_TIMEOUT_SECONDS)
         for _ in range(30):
             await asyncio.sleep(1)
-            assert not stuck.leadership._claims.follows(now())
-            assert healthy.leadership._claims.follows(now())
+            assert not stuck.leadership._claims.is_following_leader(now())
+            assert healthy.leadership._claims.is_following_leader(now())
         assert servers.terms[terms:] == []
         await servers.close()
 
@@ -125,13 +125,13 @@ def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) ->
 def wake_up(server: Server, first_read: float) -> None:
     """Let a server find that it has seen no renewal for a whole lease, as after a pause. Its next read of the store
     takes `first_read` seconds."""
-    server.leadership._claims._waiting_since -= 2 * LEASE
+    server.leadership._claims._waiting_since -= 2 * LEASE_TIMEOUT_SECONDS
     latencies, usual = iter([first_read]), server.store.latency()
     server.store.latency = lambda: next(latencies, usual)
 
 
 def refuse_renewals(server: Server) -> None:
-    server.store.fault = lambda _, operations: Fault.UNAVAILABLE if renews(operations) else None
+    server.store.fault = lambda _, operations: Fault.UNAVAILABLE if is_lease_renewal(operations) else None
 
 
 def test_a_server_that_wakes_up_and_then_sees_a_renewal_does_not_claim() -> None:
@@ -345,7 +345,7 @@ def test_a_returning_server_that_has_not_met_the_others_yet_claims_nothing() -> 
         await asyncio.sleep(10)
         returning = servers.start(returning.name, 1)
         returning.election._servers = list
-        await servers.until(lambda: returning.election.won, 2)
+        await servers.until(lambda: returning.election.is_won, 2)
         await asyncio.sleep(10)
         returning.election._servers = returning._members
         await servers.until(lambda: servers.elected() == leader.name, 5)
@@ -373,7 +373,7 @@ def test_a_returning_server_whose_connection_to_the_leader_fails_claims_nothing(
         await servers.until(lambda: returning.election.leader == leader.name, 2)
         await asyncio.sleep(0.2)
         servers.apart = {leader.name, returning.name}
-        await servers.until(lambda: returning.election.won, 2)
+        await servers.until(lambda: returning.election.is_won, 2)
         await asyncio.sleep(2)
         servers.apart = set()
         await servers.until(lambda: servers.elected() == leader.name, 5)
@@ -390,7 +390,7 @@ def test_a_returning_server_replaces_a_leader_that_has_died_meanwhile() -> None:
         await servers.close()
         servers.known = [returning.name]
         servers.start(returning.name, 1)
-        assert await servers.until(servers.leader, 10) < FRESH + 1
+        assert await servers.until(servers.leader, 10) < LEASE_FRESH_SECONDS + 1
         await servers.close()
 
     run(main())
@@ -420,7 +420,7 @@ def test_after_a_restart_of_all_servers_the_old_lease_is_watched_only_once(seed:
         servers.known.remove(leader.name if absent == "the leader" else follower.name)
         for name in servers.known:
             servers.start(name, 3)
-        await servers.wait_for_leader(PATIENCE + 1.5)
+        await servers.wait_for_leader(BOOTSTRAP_WAIT_SECONDS + 1.5)
         await asyncio.sleep(10)
         assert len(servers.terms) == 2
         await servers.close()
@@ -433,7 +433,10 @@ def test_a_server_that_was_slow_to_start_waits_a_whole_lease(monkeypatch: pytest
         servers = Servers("s1", "s2", "s3")
         leader, returning = await settled_follower(servers)
         await returning.kill()
-        monkeypatch.setattr("tests.unit.cluster.election.servers.Claims", lambda at, rng: Claims(at - 2 * LEASE, rng))
+        monkeypatch.setattr(
+            "tests.unit.cluster.election.servers.Claims",
+            lambda at, rng: ClaimPolicy(at - 2 * LEASE_TIMEOUT_SECONDS, rng),
+        )
         servers.apart = {leader.name, returning.name}
         servers.start(returning.name, 3)
         await asyncio.sleep(10)

@@ -117,4 +117,4 @@ def test_an_invalid_coordinate_is_reset() -> None:
     assert place.resets == 1
     place.forget("n1")
     place.observe("n1", MS, payload(other(1)))
-    assert place.coordinate.valid
+    assert place.coordinate.is_valid

@@ -8,26 +8,26 @@ from typing import Any
 import pytest
 
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
     Alive,
     Dead,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     IndirectPing,
     MessageType,
     Nack,
     NodeState,
-    Ping,
     PushPullHeader,
     PushPullNode,
     Suspect,
-    User,
+    UserMessage,
     decode_message,
     encode_message,
     ip_bytes,
     ip_text,
 )
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
-from dkronpy.cluster.gossip.codec.records import MAX_TEXT, Record, decode, encode, go_name
+from dkronpy.cluster.gossip.codec.records import MAX_TEXT_BYTES, WireRecord, decode, encode, go_name
 from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
@@ -35,10 +35,10 @@ from dkronpy.cluster.gossip.codec.serf_messages import (
     LeaveIntent,
     PastEvent,
     PastEvents,
-    Query,
     QueryFlags,
     Relay,
-    Response,
+    SerfQuery,
+    SerfResponse,
     SerfState,
     WireMember,
     decode_as,
@@ -56,7 +56,7 @@ MEMBERLIST: list[tuple[str, Any]] = [
             "0085a44e6f6465a26e31a55365714e6fceffffffffaa536f7572636541646472a40a000007aa536f757263654e6f6465a26e32"
             "aa536f75726365506f7274cd22f2"
         ),
-        Ping(2**32 - 1, "n1", IP, 8946, "n2"),
+        GossipPing(2**32 - 1, "n1", IP, 8946, "n2"),
     ),
     (
         (
@@ -76,8 +76,8 @@ MEMBERLIST: list[tuple[str, Any]] = [
 """Bytes, and the message that they encode."""
 
 ONLY_READ: list[tuple[str, Any]] = [
-    ("0082a44e6f6465a26e31a55365714e6f07", Ping(7, "n1")),
-    ("0282a75061796c6f6164c0a55365714e6fce00011170", Ack(70000)),
+    ("0082a44e6f6465a26e31a55365714e6f07", GossipPing(7, "n1")),
+    ("0282a75061796c6f6164c0a55365714e6fce00011170", GossipAck(70000)),
 ]
 """With fields that are missing or nil."""
 
@@ -93,15 +93,15 @@ SERF_ONLY_READ: list[tuple[str, Any]] = [
             "aa5f736572665f70696e67a75061796c6f6164c0a4506f7274cd22f2ab52656c6179466163746f7202aa536f757263654e6f6465"
             "a26e31a754696d656f7574cf000000037e11d600"
         ),
-        Query(12, 77, IP, 8946, "n1", (b"\x00\x91\xa2n1",), QueryFlags.ACK, 2, 15_000_000_000, "_serf_ping"),
+        SerfQuery(12, 77, IP, 8946, "n1", (b"\x00\x91\xa2n1",), QueryFlags.ACK, 2, 15_000_000_000, "_serf_ping"),
     ),
-    ("0585a5466c61677301a446726f6da26e31a249444da54c54696d650ca75061796c6f6164c0", Response(12, 77, "n1", 1)),
+    ("0585a5466c61677301a446726f6da26e31a249444da54c54696d650ca75061796c6f6164c0", SerfResponse(12, 77, "n1", 1)),
     (
         (
             "0982a8446573744164647283a24950b000000000000000000000ffff0a000007a4506f7274cd22f2a45a6f6e65a0"
             "a8446573744e616d65a26e3107"
         ),
-        Relay(Address("10.0.0.7", 8946), "n1", b"\x07"),
+        Relay(GossipAddress("10.0.0.7", 8946), "n1", b"\x07"),
     ),
 ]
 
@@ -131,7 +131,7 @@ def test_serf_messages_are_decoded(wire: str, message: Any) -> None:
 
 def test_a_relay_has_its_destination_in_the_format_of_go() -> None:
     wire = "0982a8446573744164647283a24950a40a000007a4506f7274cd22f2a45a6f6e65a0a8446573744e616d65a26e3107"
-    assert encode_relay(Address("10.0.0.7", 8946), "n1", b"\x07").hex() == wire
+    assert encode_relay(GossipAddress("10.0.0.7", 8946), "n1", b"\x07").hex() == wire
 
 
 def test_a_serf_state_may_have_nil_instead_of_events() -> None:
@@ -180,7 +180,7 @@ def test_names_of_fields() -> None:
     ]
 
 
-class Numbers(Record, frozen=True):
+class Numbers(WireRecord, frozen=True):
     """A record like serf's coordinates."""
 
     vec: tuple[float, ...] = ()
@@ -205,7 +205,7 @@ def test_numbers_with_fractions() -> None:
         ({"SourcePort": 65536}, "65536 is not a number"),
         ({"Node": 7}, "expected text"),
         ({"Node": b"\xff"}, "not UTF-8"),
-        ({"Node": "n" * (MAX_TEXT + 1)}, "at most 4096 bytes"),
+        ({"Node": "n" * (MAX_TEXT_BYTES + 1)}, "at most 4096 bytes"),
         ({"SourceAddr": ["x"]}, "expected bytes"),
         ([1, 2], "is not a map"),
     ],
@@ -243,14 +243,14 @@ def test_unknown_fields_are_ignored() -> None:
 
 
 def test_a_user_message_can_have_any_bytes() -> None:
-    assert decode_message(encode_message(User(b"\x00\xff"))) == User(b"\x00\xff")
+    assert decode_message(encode_message(UserMessage(b"\x00\xff"))) == UserMessage(b"\x00\xff")
 
 
 def test_addresses() -> None:
     assert ip_text(ip_bytes("10.0.0.7")) == "10.0.0.7"
     assert ip_text(ip_bytes("::ffff:10.0.0.7")) == "10.0.0.7"
     assert ip_text(ip_bytes("fe80::1")) == "fe80::1"
-    assert [str(Address("10.0.0.7", 1)), str(Address("::1", 2))] == ["10.0.0.7:1", "[::1]:2"]
+    assert [str(GossipAddress("10.0.0.7", 1)), str(GossipAddress("::1", 2))] == ["10.0.0.7:1", "[::1]:2"]
     with pytest.raises(CodecError, match="5 bytes"):
         ip_text(b"12345")
     with pytest.raises(CodecError, match="is not a port"):

@@ -11,18 +11,26 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.cluster.gossip.codec.framing import Keyring, make_packet, read_packet
-from dkronpy.cluster.gossip.codec.messages import Address, Alive, Dead, Ping, User, decode_message, ip_bytes
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring, make_packet, read_packet
+from dkronpy.cluster.gossip.codec.messages import (
+    Alive,
+    Dead,
+    GossipAddress,
+    GossipPing,
+    UserMessage,
+    decode_message,
+    ip_bytes,
+)
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
 from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
     KeyResponse,
     LeaveIntent,
-    Query,
     QueryFlags,
     Relay,
-    Response,
+    SerfQuery,
+    SerfResponse,
     SerfState,
     UserEvent,
     decode_as,
@@ -43,17 +51,17 @@ from dkronpy.cluster.gossip.context import (
     StartPushPull,
 )
 from dkronpy.cluster.gossip.profile import LAN
-from dkronpy.cluster.gossip.serf.lamport import KEPT, MAX_ITEMS, LamportClock, Recent
+from dkronpy.cluster.gossip.serf.lamport import MAX_ITEMS_PER_TIME, MAX_REMEMBERED_TIMES, LamportClock, RecentItems
 from dkronpy.cluster.gossip.serf.members import TagsError, decode_tags, encode_tags
-from dkronpy.cluster.gossip.serf.serf import Clocks, Serf
+from dkronpy.cluster.gossip.serf.serf import LamportTimes, Serf
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
 from tests.conftest import FULL, seeds
 from tests.support.faults.datagrams import mutated
 from tests.support.mentions import Mentions
 
-ME = Address("10.0.0.1", 8946)
-THEY = Address("10.0.1.1", 8946)
+ME = GossipAddress("10.0.0.1", 8946)
+THEY = GossipAddress("10.0.1.1", 8946)
 VSN = bytes((1, 5, 2, 2, 5, 4))
 ALIVE, LEAVING, LEFT, FAILED = MemberStatus.ALIVE, MemberStatus.LEAVING, MemberStatus.LEFT, MemberStatus.FAILED
 
@@ -73,16 +81,16 @@ def test_lamport_clocks_advance_past_the_times_they_see() -> None:
 
 
 def test_recent_items_are_accepted_once() -> None:
-    recent = Recent[str](5)
+    recent = RecentItems[str](5)
     assert not recent.add(4, "before this node was there", 5)
     assert recent.add(5, "a", 6)
     assert not recent.add(5, "a", 6)
     assert recent.add(5, "b", 6)
-    assert recent.add(5 + KEPT, "a", 6 + KEPT)
-    assert not recent.add(5, "c", 6 + KEPT), "an event that old must be rejected"
-    assert sorted(recent) == [(5 + KEPT, ("a",))]
+    assert recent.add(5 + MAX_REMEMBERED_TIMES, "a", 6 + MAX_REMEMBERED_TIMES)
+    assert not recent.add(5, "c", 6 + MAX_REMEMBERED_TIMES), "an event that old must be rejected"
+    assert sorted(recent) == [(5 + MAX_REMEMBERED_TIMES, ("a",))]
     assert not recent.add(5, "c", 5), "a newer event has taken its place"
-    assert sum(recent.add(9, str(number), 10) for number in range(MAX_ITEMS + 5)) == MAX_ITEMS
+    assert sum(recent.add(9, str(number), 10) for number in range(MAX_ITEMS_PER_TIME + 5)) == MAX_ITEMS_PER_TIME
 
 
 def test_tags_fit_512_bytes() -> None:
@@ -116,14 +124,14 @@ def test_any_metadata_of_others_gives_tags(meta: bytes, tags: Mapping[str, str])
 class Node:
     """A node. The test plays its peers."""
 
-    def __init__(self, *, keyring: Keyring | None = None, peers: int = 0, **options: Any) -> None:
+    def __init__(self, *, keyring: GossipKeyring | None = None, peers: int = 0, **options: Any) -> None:
         self.serf = Serf(LAN, random.Random(1), name="me", address=ME, tags={"role": "web"}, keyring=keyring, **options)
         self.now = 0
         self.serf.advance(0)
         self.serf.start()
         for number in range(1, peers + 1):
             self.hear(f"n{number}")
-        self.serf.take()
+        self.serf.take_effects()
 
     def hear(self, name: str, incarnation: int = 1) -> None:
         """Return a node's member."""
@@ -134,39 +142,39 @@ class Node:
     def says(self, *messages: Any) -> None:
         """Receive a serf message."""
         for message in messages:
-            self.serf.handle(User(encode_serf(message)), ME)
+            self.serf.handle(UserMessage(encode_serf(message)), ME)
 
     def wait(self, seconds: float) -> list[Any]:
         """Return the effects of this period."""
         end = self.now + int(seconds * SECOND)
-        effects: list[Any] = self.serf.take()
-        while (deadline := self.serf.deadline()) is not None and deadline <= end:
+        effects: list[Any] = self.serf.take_effects()
+        while (deadline := self.serf.next_deadline()) is not None and deadline <= end:
             self.serf.advance(deadline)
-            effects += self.serf.take()
+            effects += self.serf.take_effects()
         self.now = end
         self.serf.advance(end)
-        return effects + self.serf.take()
+        return effects + self.serf.take_effects()
 
     def statuses(self) -> dict[str, MemberStatus]:
         return {member.name: member.status for member in self.serf.members()}
 
-    def replies(self) -> list[tuple[Address, Any]]:
+    def replies(self) -> list[tuple[GossipAddress, Any]]:
         """Return the serf messages that the node sends at once."""
-        return sent(self.serf.take())
+        return sent(self.serf.take_effects())
 
 
-def sent(effects: list[Any]) -> list[tuple[Address, Any]]:
+def sent(effects: list[Any]) -> list[tuple[GossipAddress, Any]]:
     messages = [
         (effect.to, decode_message(wire))
         for effect in effects
         if isinstance(effect, SendPacket)
         for wire in effect.messages
     ]
-    return [(to, decode_serf(message.body)) for to, message in messages if isinstance(message, User)]
+    return [(to, decode_serf(message.body)) for to, message in messages if isinstance(message, UserMessage)]
 
 
-def query(name: str = "_serf_ping", payload: bytes = b"", **fields: Any) -> Query:
-    asked = Query(5, 7, ip_bytes(THEY.host), THEY.port, "n1", name=name, payload=payload)
+def query(name: str = "_serf_ping", payload: bytes = b"", **fields: Any) -> SerfQuery:
+    asked = SerfQuery(5, 7, ip_bytes(THEY.host), THEY.port, "n1", name=name, payload=payload)
     return msgspec.structs.replace(asked, **fields)
 
 
@@ -181,9 +189,9 @@ def test_members_have_tags_and_versions() -> None:
     ] == [1, 5, 2, 2, 5, 4]
     node.serf.set_tags({"role": "other"})
     assert node.serf.members()[0].tags == {"role": "other"}
-    assert MembersChanged() in node.serf.take()
+    assert MembersChanged() in node.serf.take_effects()
     node.serf.set_tags({"role": "other"})
-    assert node.serf.take() == []
+    assert node.serf.take_effects() == []
     with pytest.raises(TagsError):
         node.serf.set_tags({"role": "x" * 600})
 
@@ -243,7 +251,7 @@ def test_failed_and_left_members_are_forgotten_after_a_day() -> None:
     node.serf.handle(Dead(1, "n2", "n2"), ME)
     exchanges = [effect for effect in node.wait(24 * 3600 - 60) if isinstance(effect, StartPushPull)]
     assert node.statuses() == {"me": ALIVE, "n1": FAILED, "n2": LEFT}
-    assert set(exchanges) == {StartPushPull(Address("10.0.1.1", 8946))}, "the failed node should be contacted"
+    assert set(exchanges) == {StartPushPull(GossipAddress("10.0.1.1", 8946))}, "the failed node should be contacted"
     assert len(exchanges) > 2000
     node.wait(120)
     assert node.statuses() == {"me": ALIVE}
@@ -259,7 +267,7 @@ def test_a_node_announces_that_it_leaves_and_then_leaves() -> None:
     assert node.statuses()["me"] is LEFT
     alone = Node()
     alone.serf.leave()
-    assert LeaveDone() in alone.serf.take()
+    assert LeaveDone() in alone.serf.take_effects()
 
 
 def test_leaving_does_not_wait_for_ever_for_broadcasts() -> None:
@@ -281,24 +289,24 @@ def test_events_are_received_once_and_broadcast() -> None:
     effects = node.wait(1)
     assert [effect for effect in effects if isinstance(effect, EventReceived)] == [EventReceived("deploy", b"v1")]
     assert event in [message for _, message in sent(effects)]
-    node.serf.event("mine", b"x")
+    node.serf.send_event("mine", b"x")
     effects = node.wait(1)
     assert EventReceived("mine", b"x") in effects
     assert UserEvent(6, "mine", b"x") in [message for _, message in sent(effects)]
     with pytest.raises(ValueError, match="at most 512 bytes"):
-        node.serf.event("mine", bytes(510))
+        node.serf.send_event("mine", bytes(510))
 
 
 def test_a_push_pull_brings_recent_events_but_no_older_ones() -> None:
-    node = Node(clocks=Clocks(3, 10, 3))
+    node = Node(clocks=LamportTimes(3, 10, 3))
     other = Node()
     for number in range(1, 16):
         other.says(UserEvent(number, f"e{number}", b""))
-    other.serf.take()
+    other.serf.take_effects()
     node.serf.merge(other.serf.state())
-    heard = [effect.name for effect in node.serf.take() if isinstance(effect, EventReceived)]
+    heard = [effect.name for effect in node.serf.take_effects() if isinstance(effect, EventReceived)]
     assert heard == [f"e{number}" for number in range(10, 16)]
-    assert node.serf.clocks() == Clocks(3, 16, 3)
+    assert node.serf.clocks() == LamportTimes(3, 16, 3)
 
 
 def test_a_push_pull_tells_which_members_left() -> None:
@@ -316,8 +324,8 @@ def test_a_push_pull_tells_which_members_left() -> None:
         node.serf.merge(node.serf.state()._replace(user_state=b"\x03"))
 
 
-@pytest.mark.parametrize("keyring", [None, Keyring([bytes(16)])])
-def test_datagrams_are_filled_up_to_the_packet_size(keyring: Keyring | None) -> None:
+@pytest.mark.parametrize("keyring", [None, GossipKeyring([bytes(16)])])
+def test_datagrams_are_filled_up_to_the_packet_size(keyring: GossipKeyring | None) -> None:
     """The size includes all layers."""
     node = Node(peers=200, keyring=keyring)
     for number in range(200):
@@ -337,11 +345,11 @@ def test_queries_are_acknowledged_and_broadcast_once() -> None:
     node = Node(peers=1)
     asked = query(flags=QueryFlags.ACK)
     node.says(asked, asked)
-    assert node.replies() == [(THEY, Response(5, 7, "me", QueryFlags.ACK))]
+    assert node.replies() == [(THEY, SerfResponse(5, 7, "me", QueryFlags.ACK))]
     assert asked in [message for _, message in sent(node.wait(1))]
     node.says(query(id=8, flags=QueryFlags.NO_BROADCAST))
     assert node.replies() == []
-    assert [message for _, message in sent(node.wait(1)) if isinstance(message, Query) and message.id == 8] == []
+    assert [message for _, message in sent(node.wait(1)) if isinstance(message, SerfQuery) and message.id == 8] == []
 
 
 @pytest.mark.parametrize(
@@ -371,33 +379,35 @@ def test_answers_are_relayed() -> None:
     node = Node(peers=4)
     node.says(query(flags=QueryFlags.ACK, relay_factor=200))
     replies = node.replies()
-    ack = Response(5, 7, "me", QueryFlags.ACK)
+    ack = SerfResponse(5, 7, "me", QueryFlags.ACK)
     assert replies == [(THEY, ack)], "there are too few members for five relays"
     node.says(query(id=9, flags=QueryFlags.ACK, relay_factor=2))
     direct, *relayed = node.replies()
     assert direct[0] == THEY
     assert len({to for to, _ in relayed}) == 2
-    wire = encode_serf(Response(5, 9, "me", QueryFlags.ACK))
+    wire = encode_serf(SerfResponse(5, 9, "me", QueryFlags.ACK))
     assert all(message == Relay(THEY, "n1", wire) for _, message in relayed)
-    node.serf.handle(User(encode_relay(Address("10.0.1.3", 8946), "n3", wire)), ME)
-    assert node.replies() == [(Address("10.0.1.3", 8946), Response(5, 9, "me", QueryFlags.ACK))]
+    node.serf.handle(UserMessage(encode_relay(GossipAddress("10.0.1.3", 8946), "n3", wire)), ME)
+    assert node.replies() == [(GossipAddress("10.0.1.3", 8946), SerfResponse(5, 9, "me", QueryFlags.ACK))]
 
 
 def test_each_answer_counts_once_until_the_query_is_closed() -> None:
     node = Node(peers=2)
-    number = node.serf.queries.ask("load", b"x", ack=True)
-    assert [effect for effect in node.serf.take() if not isinstance(effect, SendPacket)] == [QueryAcked(number, "me")]
-    answer, ack = Response(1, number, "n1", 0, b"a"), Response(1, number, "n1", QueryFlags.ACK)
-    wrong = (Response(1, number ^ 1, "n1"), Response(2, number, "n1"))
+    number = node.serf.queries.send("load", b"x", ack=True)
+    assert [effect for effect in node.serf.take_effects() if not isinstance(effect, SendPacket)] == [
+        QueryAcked(number, "me")
+    ]
+    answer, ack = SerfResponse(1, number, "n1", 0, b"a"), SerfResponse(1, number, "n1", QueryFlags.ACK)
+    wrong = (SerfResponse(1, number ^ 1, "n1"), SerfResponse(2, number, "n1"))
     node.says(answer, answer, ack, ack, *wrong)
-    assert node.serf.take() == [QueryAnswered(number, "n1", b"a"), QueryAcked(number, "n1")]
+    assert node.serf.take_effects() == [QueryAnswered(number, "n1", b"a"), QueryAcked(number, "n1")]
     effects = node.wait(3.3)
     assert effects.count(QueryClosed(number)) == 1
-    node.says(Response(1, number, "n2"))
+    node.says(SerfResponse(1, number, "n2"))
     node.serf.queries.close(number)
-    assert node.serf.take() == []
+    assert node.serf.take_effects() == []
     with pytest.raises(ValueError, match="at most 1024 are allowed"):
-        node.serf.queries.ask("load", bytes(1024))
+        node.serf.queries.send("load", bytes(1024))
 
 
 def test_other_members_answer_conflict_queries() -> None:
@@ -410,14 +420,14 @@ def test_other_members_answer_conflict_queries() -> None:
 def test_keys_are_managed_by_queries() -> None:
     keys = [bytes(16), bytes(range(16)), bytes(range(32))]
     encoded = [base64.b64encode(key).decode() for key in keys]
-    node = Node(keyring=Keyring(keys[:1]))
+    node = Node(keyring=GossipKeyring(keys[:1]))
     asked = 0
 
     def ask(name: str, request: bytes = b"") -> tuple[KeyResponse, list[Any]]:
         nonlocal asked
         asked += 1
         node.says(query(name, request, ltime=asked))
-        effects = node.serf.take()
+        effects = node.serf.take_effects()
         ((_, response),) = sent(effects)
         return decode_as(KeyResponse, response.payload), [effect for effect in effects if effect == KeyringChanged()]
 
@@ -454,18 +464,18 @@ def test_without_encryption_there_are_no_keys() -> None:
 @pytest.mark.parametrize(("mine", "theirs", "stays"), [(2, 1, True), (1, 2, False), (1, 1, False), (0, 0, True)])
 def test_the_majority_decides_a_name_conflict(mine: int, theirs: int, stays: bool) -> None:
     node = Node(peers=3)
-    other = Address("10.9.9.9", 8946)
+    other = GossipAddress("10.9.9.9", 8946)
     node.serf.handle(Alive(7, "me", ip_bytes(other.host), other.port, b"", VSN), ME)
     voters = [Node() for _ in range(mine + theirs)]
     for number, voter in enumerate(voters):
         address = ME if number < mine else other
         voter.serf.handle(Alive(1, "other", ip_bytes(address.host), address.port, b"", VSN), ME)
-    asked = [message for _, message in sent(node.wait(15.5)) if isinstance(message, Query)]
+    asked = [message for _, message in sent(node.wait(15.5)) if isinstance(message, SerfQuery)]
     assert {(message.name, message.payload) for message in asked} == {("_serf_conflict", b"me")}
     for number, voter in enumerate(voters):
         voter.says(query("_serf_conflict", b"other"))
         ((_, response),) = voter.replies()
-        node.says(Response(asked[0].ltime, asked[0].id, f"n{number}", 0, response.payload))
+        node.says(SerfResponse(asked[0].ltime, asked[0].id, f"n{number}", 0, response.payload))
     lost = [effect for effect in node.wait(10) if isinstance(effect, NameLost)]
     assert lost == ([] if stays else [NameLost(other)])
 
@@ -473,9 +483,9 @@ def test_the_majority_decides_a_name_conflict(mine: int, theirs: int, stays: boo
 def test_an_unreadable_vote_does_not_count_for_this_node() -> None:
     node = Node(peers=3)
     node.serf.handle(Alive(7, "me", ip_bytes("10.9.9.9"), 1, b"", VSN), ME)
-    asked = [message for _, message in sent(node.wait(15.5)) if isinstance(message, Query)]
-    node.says(Response(asked[0].ltime, asked[0].id, "n1", 0, b"\x06\xc1"))
-    assert NameLost(Address("10.9.9.9", 1)) in node.wait(10)
+    asked = [message for _, message in sent(node.wait(15.5)) if isinstance(message, SerfQuery)]
+    node.says(SerfResponse(asked[0].ltime, asked[0].id, "n1", 0, b"\x06\xc1"))
+    assert NameLost(GossipAddress("10.9.9.9", 1)) in node.wait(10)
 
 
 # ---- damaged input
@@ -483,15 +493,15 @@ def test_an_unreadable_vote_does_not_count_for_this_node() -> None:
 
 def test_each_lamport_clock_follows_its_own_messages() -> None:
     node = Node(peers=3)
-    node.serf.event("e", b"")
+    node.serf.send_event("e", b"")
     node.says(query(ltime=40), LeaveIntent(50, "n3"))
-    assert node.serf.clocks() == Clocks(member=51, event=2, query=41)
+    assert node.serf.clocks() == LamportTimes(member=51, event=2, query=41)
 
 
 def test_answers_to_pings_carry_the_coordinate() -> None:
     node = Node()
-    node.serf.handle(Ping(1, "me"), THEY)
-    (effect,) = node.serf.take()
+    node.serf.handle(GossipPing(1, "me"), THEY)
+    (effect,) = node.serf.take_effects()
     ack: Any = decode_message(effect.messages[0])  # type: ignore[union-attr]
     assert ack.payload.startswith(b"\x01\x84")
 
@@ -508,10 +518,10 @@ def test_damaged_datagrams_do_no_harm(seed: int) -> None:
                 with contextlib.suppress(CodecError):
                     node.serf.handle(message, THEY)
         node.now += rng.randrange(SECOND // 100)
-        for effect in node.serf.take():
+        for effect in node.serf.take_effects():
             if isinstance(effect, SendPacket):
                 for wire in effect.messages:
                     decode_message(wire)
     assert node.statuses()["me"] is ALIVE
-    node.serf.handle(Ping(1, "me"), THEY)
-    assert any(isinstance(effect, SendPacket) for effect in node.serf.take())
+    node.serf.handle(GossipPing(1, "me"), THEY)
+    assert any(isinstance(effect, SendPacket) for effect in node.serf.take_effects())

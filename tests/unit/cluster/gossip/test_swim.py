@@ -11,52 +11,52 @@ import pytest
 
 from dkronpy.cluster.gossip.codec.framing import PushPull
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
-    Address,
     Alive,
     Dead,
+    GossipAck,
+    GossipAddress,
+    GossipPing,
     IndirectPing,
     Message,
     Nack,
     NodeState,
-    Ping,
     PushPullNode,
     Suspect,
     decode_message,
     ip_bytes,
 )
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.context import Context, Effect, SendPacket, StartPushPull, StreamPing
+from dkronpy.cluster.gossip.context import Effect, GossipContext, SendPacket, StartPushPull, StreamPing
 from dkronpy.cluster.gossip.profile import LAN
-from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
-from dkronpy.cluster.gossip.swim.outlet import (
-    Broadcasts,
+from dkronpy.cluster.gossip.swim.nodes import NodeTable, SwimNode
+from dkronpy.cluster.gossip.swim.probing import Awareness
+from dkronpy.cluster.gossip.swim.sender import (
+    BroadcastQueue,
     push_pull_interval,
-    retransmits,
-    suspicion_left,
+    remaining_suspicion_time,
+    retransmit_count,
     suspicion_timeout,
 )
-from dkronpy.cluster.gossip.swim.probing import Awareness
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.values.units import SECOND
 
 VSN = bytes((1, 5, 2, 2, 5, 4))
-ME = Address("10.0.0.1", 8946)
+ME = GossipAddress("10.0.0.1", 8946)
 
 
 # ---- parts
 
 
 def test_timeouts_and_counts_match_memberlist() -> None:
-    assert [retransmits(4, nodes) for nodes in (0, 1, 9, 10, 99, 100)] == [0, 4, 4, 8, 8, 12]
+    assert [retransmit_count(4, nodes) for nodes in (0, 1, 9, 10, 99, 100)] == [0, 4, 4, 8, 8, 12]
     assert [suspicion_timeout(4, nodes, 1000) for nodes in (1, 10, 50, 100, 1000)] == [4000, 4000, 6792, 8000, 12000]
     assert [push_pull_interval(30, nodes) for nodes in (1, 32, 33, 64, 65, 128, 129)] == [30, 30, 60, 60, 90, 90, 120]
 
 
 def test_each_confirmation_shortens_the_suspicion_timeout() -> None:
-    left = [suspicion_left(confirmations, 3, 2000, 2000, 30000) for confirmations in range(4)]
+    left = [remaining_suspicion_time(confirmations, 3, 2000, 2000, 30000) for confirmations in range(4)]
     assert left == [28000, 14000, 5810, 0]
-    assert suspicion_left(3, 3, 5000, 2000, 30000) == -3000
+    assert remaining_suspicion_time(3, 3, 5000, 2000, 30000) == -3000
 
 
 def test_the_health_score_is_limited() -> None:
@@ -71,31 +71,31 @@ def test_the_health_score_is_limited() -> None:
 
 
 def test_timers_run_in_order_unless_cancelled() -> None:
-    context, done = Context(random.Random(1)), list[str]()
+    context, done = GossipContext(random.Random(1)), list[str]()
     context.advance(100)
-    context.after(50, lambda: done.append("second"))
-    context.after(50, lambda: done.append("third"))
-    context.after(20, lambda: done.append("first"))
-    cancelled = context.after(10, lambda: done.append("never"))
-    assert context.deadline() == 110
+    context.call_later(50, lambda: done.append("second"))
+    context.call_later(50, lambda: done.append("third"))
+    context.call_later(20, lambda: done.append("first"))
+    cancelled = context.call_later(10, lambda: done.append("never"))
+    assert context.next_deadline() == 110
     cancelled.cancel()
-    assert context.deadline() == 120
+    assert context.next_deadline() == 120
     context.advance(149)
     assert done == ["first"]
 
     def again() -> None:
-        context.after(0, lambda: done.append("at once"))
+        context.call_later(0, lambda: done.append("at once"))
 
-    context.after(0, again)
+    context.call_later(0, again)
     context.advance(140)
     assert (context.now, done) == (149, ["first", "at once"])
     context.advance(150)
     assert done == ["first", "at once", "second", "third"]
-    assert context.deadline() is None
+    assert context.next_deadline() is None
 
 
 def test_broadcasts_are_sent_several_times_the_least_sent_first() -> None:
-    queue, done = Broadcasts(), list[str]()
+    queue, done = BroadcastQueue(), list[str]()
     queue.add(b"a" * 100, "a", lambda: done.append("a"))
     queue.add(b"b" * 100, "b", lambda: done.append("b"))
     assert queue.take(110, 2, 2) == [b"b" * 100], "the newer broadcast should come first"
@@ -107,7 +107,7 @@ def test_broadcasts_are_sent_several_times_the_least_sent_first() -> None:
 
 
 def test_small_broadcasts_fill_up_the_space_beside_large_ones() -> None:
-    queue = Broadcasts()
+    queue = BroadcastQueue()
     for size in (600, 50, 900):
         queue.add(bytes(size), str(size))
     assert [len(message) for message in queue.take(1000, 2, 5)] == [900, 50]
@@ -115,7 +115,7 @@ def test_small_broadcasts_fill_up_the_space_beside_large_ones() -> None:
 
 
 def test_a_newer_broadcast_about_a_node_replaces_the_older() -> None:
-    queue, done = Broadcasts(), list[str]()
+    queue, done = BroadcastQueue(), list[str]()
     queue.add(b"old" * 20, "n1", lambda: done.append("old"))
     queue.take(100, 2, 4)
     queue.add(b"new" * 20, "n1")
@@ -127,7 +127,7 @@ def test_a_newer_broadcast_about_a_node_replaces_the_older() -> None:
 
 
 def test_a_long_queue_drops_the_broadcasts_sent_most_often() -> None:
-    queue, done = Broadcasts(), list[int]()
+    queue, done = BroadcastQueue(), list[int]()
     for number in range(10):
         queue.add(bytes((number,)) * 50, str(number), lambda number=number: done.append(number))
     queue.take(160, 2, 5)  # the newest three
@@ -137,30 +137,30 @@ def test_a_long_queue_drops_the_broadcasts_sent_most_often() -> None:
 
 
 def test_every_node_is_probed_once_a_round() -> None:
-    nodes = Nodes(random.Random(1))
+    nodes = NodeTable(random.Random(1))
     for number in range(20):
-        nodes.add(Node(f"n{number}", ME, b"", VSN, 1, NodeState.ALIVE))
-    first = [nodes.next(lambda _: True, lambda _: True) for _ in range(20)]
-    second = [nodes.next(lambda _: True, lambda _: True) for _ in range(20)]
+        nodes.add(SwimNode(f"n{number}", ME, b"", VSN, 1, NodeState.ALIVE))
+    first = [nodes.next_to_probe(lambda _: True, lambda _: True) for _ in range(20)]
+    second = [nodes.next_to_probe(lambda _: True, lambda _: True) for _ in range(20)]
     assert {node.name for node in first if node} == {f"n{number}" for number in range(20)}
     assert set(first) == set(second)
     assert first != second
-    third = [nodes.next(lambda node: node.name != "n3", lambda node: node.name != "n5") for _ in range(18)]
+    third = [nodes.next_to_probe(lambda node: node.name != "n3", lambda node: node.name != "n5") for _ in range(18)]
     assert {node.name for node in third if node} == {f"n{number}" for number in range(20)} - {"n3", "n5"}
     assert nodes.get("n5") is None
-    assert nodes.next(lambda _: False, lambda _: True) is None
+    assert nodes.next_to_probe(lambda _: False, lambda _: True) is None
     assert nodes.get("n3") is not None
     assert len(nodes) == 19
 
 
 def test_some_nodes_are_chosen_at_random() -> None:
-    nodes = Nodes(random.Random(2))
+    nodes = NodeTable(random.Random(2))
     for number in range(10):
-        nodes.add(Node(f"n{number}", ME, b""))
-    chosen = [nodes.some(3, lambda node: node.name != "n0") for _ in range(100)]
+        nodes.add(SwimNode(f"n{number}", ME, b""))
+    chosen = [nodes.sample(3, lambda node: node.name != "n0") for _ in range(100)]
     assert all(len(set(some)) == 3 for some in chosen)
     assert {node.name for some in chosen for node in some} == {f"n{number}" for number in range(1, 10)}
-    assert nodes.some(3, lambda _: False) == []
+    assert nodes.sample(3, lambda _: False) == []
 
 
 # ---- one node
@@ -172,19 +172,19 @@ class Delegate:
     def __init__(self) -> None:
         self.told: list[tuple[Any, ...]] = []
 
-    def joined(self, node: Node) -> None:
+    def on_join(self, node: SwimNode) -> None:
         self.told.append(("joined", node.name))
 
-    def left(self, node: Node) -> None:
+    def on_leave(self, node: SwimNode) -> None:
         self.told.append(("left", node.name, node.state))
 
-    def updated(self, node: Node) -> None:
+    def on_update(self, node: SwimNode) -> None:
         self.told.append(("updated", node.name, node.meta))
 
-    def conflict(self, node: Node, address: Address) -> None:
+    def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         self.told.append(("conflict", node.name, address.host))
 
-    def answered(self, node: Node, round_trip: int, payload: bytes) -> None:
+    def on_ping_answer(self, node: SwimNode, round_trip: int, payload: bytes) -> None:
         self.told.append(("answered", node.name, round_trip, payload))
 
     def ack_payload(self) -> bytes:
@@ -215,7 +215,7 @@ class Lonely:
 
     def __init__(self, peers: int = 0) -> None:
         self.delegate = Delegate()
-        self.context = Context(random.Random(7))
+        self.context = GossipContext(random.Random(7))
         self.swim = Swim(
             self.context,
             LAN,
@@ -230,26 +230,26 @@ class Lonely:
         for number in range(peers):
             self.hear(alive(f"n{number}"))
         self.delegate.take()
-        self.context.take()
+        self.context.take_effects()
         self.effects: list[Effect] = []
         """All effects while the test waited."""
 
-    def hear(self, *messages: Message, sender: Address = ME) -> None:
+    def hear(self, *messages: Message, sender: GossipAddress = ME) -> None:
         for message in messages:
             self.swim.receive(message, sender)
 
-    def wait(self, time: int, until: type | None = None) -> list[tuple[Address, Message]]:
+    def wait(self, time: int, until: type | None = None) -> list[tuple[GossipAddress, Message]]:
         """Return what the node sends in this period, or until it sends such a message."""
         end = self.context.now + time
-        sent: list[tuple[Address, Message]] = []
+        sent: list[tuple[GossipAddress, Message]] = []
         while True:
-            deadline = self.context.deadline()
+            deadline = self.context.next_deadline()
             assert deadline is not None
             if deadline > end or (until is not None and any(isinstance(message, until) for _, message in sent)):
                 self.context.advance(end if until is None else self.context.now)
                 return sent
             self.context.advance(deadline)
-            effects = self.context.take()
+            effects = self.context.take_effects()
             self.effects += effects
             for effect in effects:
                 if isinstance(effect, SendPacket):
@@ -257,7 +257,7 @@ class Lonely:
 
     def told(self, time: int = SECOND) -> list[Message]:
         """Return the node's broadcasts in this period, without its pings."""
-        probing = (Ping, IndirectPing, Ack, Nack)
+        probing = (GossipPing, IndirectPing, GossipAck, Nack)
         return list(dict.fromkeys(message for _, message in self.wait(time) if not isinstance(message, probing)))
 
     def dies(self, name: str) -> int:
@@ -270,8 +270,8 @@ class Lonely:
         return self.swim.nodes[name].state
 
 
-def address_of(name: str) -> Address:
-    return Address(f"10.0.1.{name[1:]}", 8946)
+def address_of(name: str) -> GossipAddress:
+    return GossipAddress(f"10.0.1.{name[1:]}", 8946)
 
 
 def alive(name: str, incarnation: int = 1, **fields: Any) -> Alive:
@@ -384,11 +384,11 @@ def test_a_node_reported_elsewhere_is_pinged_at_its_old_address(there: bool) -> 
     old = node.swim.nodes["n1"].address
     moved = alive("n1", 5, addr=ip_bytes("10.9.9.9"))
     node.hear(moved)
-    sent = [effect for effect in node.context.take() if isinstance(effect, SendPacket) and effect.to == old]
+    sent = [effect for effect in node.context.take_effects() if isinstance(effect, SendPacket) and effect.to == old]
     told = [message for effect in sent for message in map(decode_message, effect.messages)]
-    (ping,) = [message for message in told if isinstance(message, Ping)]
+    (ping,) = [message for message in told if isinstance(message, GossipPing)]
     if there:
-        node.hear(Ack(ping.seq_no))
+        node.hear(GossipAck(ping.seq_no))
         assert node.delegate.take() == [("conflict", "n1", "10.9.9.9")]
     else:
         node.wait(LAN.probe_interval + 1)
@@ -441,11 +441,13 @@ def test_old_nodes_send_no_port_and_versions() -> None:
 def test_an_answered_probe_measures_the_round_trip() -> None:
     node = Lonely(peers=1)
     node.swim.awareness.change(2)
-    to, ping = next((to, message) for to, message in node.wait(2 * SECOND, Ping) if isinstance(message, Ping))
+    to, ping = next(
+        (to, message) for to, message in node.wait(2 * SECOND, GossipPing) if isinstance(message, GossipPing)
+    )
     assert to == address_of("n0")
     assert (ping.node, ping.source_node, ping.source_addr, ping.source_port) == ("n0", "me", ip_bytes(ME.host), ME.port)
     node.context.advance(node.context.now + 1234)
-    node.hear(Ack(ping.seq_no + 1, b"x"), Ack(ping.seq_no, b"x"), Ack(ping.seq_no, b"x"))
+    node.hear(GossipAck(ping.seq_no + 1, b"x"), GossipAck(ping.seq_no, b"x"), GossipAck(ping.seq_no, b"x"))
     assert node.delegate.take() == [("answered", "n0", 1234, b"x")]
     assert node.swim.awareness.score == 1
 
@@ -454,19 +456,19 @@ def test_probes_start_one_interval_apart() -> None:
     node = Lonely(peers=3)
     times = list[int]()
     for number in range(12):
-        ping = next(message for _, message in node.wait(5 * SECOND, Ping) if isinstance(message, Ping))
+        ping = next(message for _, message in node.wait(5 * SECOND, GossipPing) if isinstance(message, GossipPing))
         times.append(node.context.now)
         if number % 3:
             node.wait(SECOND // 10)
-            node.hear(Ack(ping.seq_no))
+            node.hear(GossipAck(ping.seq_no))
             node.swim.awareness.change(-8)
     assert [after - before for before, after in itertools.pairwise(times)] == [SECOND] * 11
 
 
 def test_an_unanswered_probe_continues_through_others_and_tcp() -> None:
     node = Lonely(peers=5)
-    node.context.take()
-    ping = next(message for _, message in node.wait(2 * SECOND, Ping) if isinstance(message, Ping))
+    node.context.take_effects()
+    ping = next(message for _, message in node.wait(2 * SECOND, GossipPing) if isinstance(message, GossipPing))
     begun = node.context.now
     asked = [(to, message) for to, message in node.wait(SECOND, IndirectPing) if isinstance(message, IndirectPing)]
     assert node.context.now - begun == LAN.probe_timeout
@@ -496,14 +498,14 @@ def test_missing_answers_worsen_the_health_score(answers: list[str], score: int,
     """The score starts at 2, so the node waits three times as long."""
     node = Lonely(peers=5)
     node.swim.awareness.change(2)
-    ping = next(message for _, message in node.wait(2 * SECOND, Ping) if isinstance(message, Ping))
+    ping = next(message for _, message in node.wait(2 * SECOND, GossipPing) if isinstance(message, GossipPing))
     node.wait(2 * SECOND)
     for answer in answers:
         match answer:
             case "nack":
                 node.hear(Nack(ping.seq_no))
             case "ack":
-                node.hear(Ack(ping.seq_no))
+                node.hear(GossipAck(ping.seq_no))
             case _:
                 node.swim.on_stream_ack(ping.seq_no)
     assert node.state(ping.node) is NodeState.ALIVE
@@ -518,7 +520,7 @@ def test_missing_answers_worsen_the_health_score(answers: list[str], score: int,
 def test_an_overloaded_node_waits_longer_for_answers() -> None:
     """Its timers run late, and so may those of the other nodes."""
     node = Lonely(peers=3)
-    ping = next(message for _, message in node.wait(2 * SECOND, Ping) if isinstance(message, Ping))
+    ping = next(message for _, message in node.wait(2 * SECOND, GossipPing) if isinstance(message, GossipPing))
     node.context.advance(node.context.now + 2 * SECOND)
     node.wait(SECOND)
     assert node.state(ping.node) is NodeState.ALIVE
@@ -529,25 +531,25 @@ def test_an_overloaded_node_waits_longer_for_answers() -> None:
 def test_a_suspected_node_learns_of_it_with_the_ping() -> None:
     node = Lonely(peers=1)
     node.hear(Suspect(1, "n0", "n9"))
-    sent = node.wait(2 * SECOND, Ping)
-    at = next(number for number, (_, message) in enumerate(sent) if isinstance(message, Ping))
+    sent = node.wait(2 * SECOND, GossipPing)
+    at = next(number for number, (_, message) in enumerate(sent) if isinstance(message, GossipPing))
     assert sent[at + 1] == (address_of("n0"), Suspect(1, "n0", "me"))
 
 
 def test_answers_to_pings_go_to_the_source_address() -> None:
     node = Lonely()
-    sender = Address("10.0.7.7", 999)
+    sender = GossipAddress("10.0.7.7", 999)
     for ping, to in (
-        (Ping(5, "me"), sender),
-        (Ping(5), sender),
-        (Ping(5, "me", ip_bytes("10.0.8.8"), 77, "n1"), Address("10.0.8.8", 77)),
+        (GossipPing(5, "me"), sender),
+        (GossipPing(5), sender),
+        (GossipPing(5, "me", ip_bytes("10.0.8.8"), 77, "n1"), GossipAddress("10.0.8.8", 77)),
     ):
         node.hear(ping, sender=sender)
-        (effect,) = node.context.take()
+        (effect,) = node.context.take_effects()
         assert isinstance(effect, SendPacket)
-        assert (effect.to, decode_message(effect.messages[0])) == (to, Ack(5, b"payload"))
-    node.hear(Ping(5, "another"), sender=sender)
-    assert node.context.take() == []
+        assert (effect.to, decode_message(effect.messages[0])) == (to, GossipAck(5, b"payload"))
+    node.hear(GossipPing(5, "another"), sender=sender)
+    assert node.context.take_effects() == []
 
 
 def test_indirect_pings_are_forwarded() -> None:
@@ -556,17 +558,17 @@ def test_indirect_pings_are_forwarded() -> None:
     asked = IndirectPing(9, ip_bytes(address_of("n1").host), 8946, "n1", True, ip_bytes(sender.host), 8946, "n0")
     for answered in (True, False):
         node.hear(asked, sender=sender)
-        (effect,) = node.context.take()
+        (effect,) = node.context.take_effects()
         assert isinstance(effect, SendPacket)
         ping = decode_message(effect.messages[0])
-        assert isinstance(ping, Ping)
+        assert isinstance(ping, GossipPing)
         assert (effect.to, ping.node) == (address_of("n1"), "n1")
         if answered:
-            node.hear(Ack(ping.seq_no, b"far away"))
-            (effect,) = node.context.take()
+            node.hear(GossipAck(ping.seq_no, b"far away"))
+            (effect,) = node.context.take_effects()
             assert isinstance(effect, SendPacket)
-            assert (effect.to, decode_message(effect.messages[0])) == (sender, Ack(9))
-        sent = [(to, message) for to, message in node.wait(SECOND) if isinstance(message, Ack | Nack)]
+            assert (effect.to, decode_message(effect.messages[0])) == (sender, GossipAck(9))
+        sent = [(to, message) for to, message in node.wait(SECOND) if isinstance(message, GossipAck | Nack)]
         assert sent == ([] if answered else [(sender, Nack(9))])
 
 
@@ -576,7 +578,7 @@ def test_indirect_pings_with_invalid_addresses_are_rejected(wrong: dict[str, byt
     asked = IndirectPing(9, ip_bytes("10.0.1.1"), 8946, "n1", True, ip_bytes("10.0.1.2"), 8946, "n2")
     with pytest.raises(CodecError, match="1 bytes"):
         node.hear(msgspec.structs.replace(asked, **wrong))
-    assert [message for _, message in node.wait(SECOND) if isinstance(message, Ping | Nack)] == []
+    assert [message for _, message in node.wait(SECOND) if isinstance(message, GossipPing | Nack)] == []
 
 
 # ---- states
@@ -606,8 +608,8 @@ def test_a_push_pull_merges_the_states() -> None:
 def test_push_pulls_happen_regularly() -> None:
     node = Lonely(peers=1)
     for _ in range(360):
-        pings = [message for _, message in node.wait(SECOND // 4) if isinstance(message, Ping)]
-        node.hear(*(Ack(ping.seq_no) for ping in pings))
+        pings = [message for _, message in node.wait(SECOND // 4) if isinstance(message, GossipPing)]
+        node.hear(*(GossipAck(ping.seq_no) for ping in pings))
     exchanges = [effect for effect in node.effects if isinstance(effect, StartPushPull)]
     assert set(exchanges) == {StartPushPull(address_of("n0"))}
     assert 2 <= len(exchanges) <= 4

@@ -16,48 +16,48 @@ from hypothesis import strategies as st
 
 from dkronpy.cluster.gossip.codec import lzw
 from dkronpy.cluster.gossip.codec.framing import (
-    MAX_PACKET,
-    MAX_PARTS,
-    MAX_STREAM,
-    Keyring,
+    MAX_COMPOUND_MESSAGES,
+    MAX_PACKET_BYTES,
+    MAX_STREAM_BYTES,
+    GossipKeyring,
     KeyringError,
     PushPull,
+    StreamDecoder,
     StreamMessage,
-    StreamReader,
-    compressed,
+    compress_message,
     make_compound,
     make_packet,
     make_stream,
     read_packet,
 )
 from dkronpy.cluster.gossip.codec.messages import (
-    Ack,
+    GossipAck,
+    GossipPing,
     Message,
     Nack,
-    Ping,
     PushPullNode,
-    Refusal,
+    StreamRefusal,
     Suspect,
-    User,
+    UserMessage,
     encode_message,
 )
-from dkronpy.cluster.gossip.codec.msgpack import MAX_DEPTH, MAX_VALUES, CodecError, Incomplete, pack, unpack
+from dkronpy.cluster.gossip.codec.msgpack import MAX_DEPTH, MAX_VALUES, CodecError, IncompleteDataError, pack, unpack
 from dkronpy.cluster.gossip.codec.serf_messages import decode_serf
 from tests.conftest import FULL
 from tests.support.faults.datagrams import mutated
 
 KEYS = [bytes(16), bytes(range(24)), bytes(range(32))]
-PING = Ping(7, "n1", b"\x7f\0\0\1", 8946, "n2")
+PING = GossipPing(7, "n1", b"\x7f\0\0\1", 8946, "n2")
 NODES = [PushPullNode(f"n{i}", b"\x7f\0\0\1", 8946, b"\xff\x80", i, i % 4, b"\1\5\2\2\5\4") for i in range(20)]
 STREAMS: list[StreamMessage] = [
     PushPull(NODES, b"\x02" * 5000, True),
     PushPull([], b"", False),
     PING,
-    Ack(7, b"payload"),
-    User(b"x" * 70_000),
-    Refusal("no"),
+    GossipAck(7, b"payload"),
+    UserMessage(b"x" * 70_000),
+    StreamRefusal("no"),
 ]
-PACKET: list[Message] = [PING, Nack(3), Suspect(1, "n1", "n2"), User(b"\x04hello")]
+PACKET: list[Message] = [PING, Nack(3), Suspect(1, "n1", "n2"), UserMessage(b"\x04hello")]
 
 
 # ---- MessagePack
@@ -93,7 +93,7 @@ def test_values_survive_encoding(value: Any) -> None:
 @given(values, st.data())
 def test_values_cut_off_are_incomplete(value: Any, data: st.DataObject) -> None:
     wire = pack(value)
-    with pytest.raises(Incomplete if _depth(value) <= MAX_DEPTH else CodecError):
+    with pytest.raises(IncompleteDataError if _depth(value) <= MAX_DEPTH else CodecError):
         unpack(wire[: data.draw(st.integers(0, len(wire) - 1))])
 
 
@@ -195,13 +195,15 @@ def test_invalid_compressed_data_is_rejected(wire: str, wrong: str) -> None:
 
 def test_any_key_of_the_keyring_decrypts() -> None:
     for key in KEYS:
-        assert Keyring([KEYS[0], key]).open(Keyring([key]).seal(b"plain", b"head"), b"head") == b"plain"
-    sealed = Keyring([KEYS[0]]).seal(b"plain")
-    for wrong in (Keyring([KEYS[1]]), Keyring([KEYS[2]])):
+        assert (
+            GossipKeyring([KEYS[0], key]).decrypt(GossipKeyring([key]).encrypt(b"plain", b"head"), b"head") == b"plain"
+        )
+    sealed = GossipKeyring([KEYS[0]]).encrypt(b"plain")
+    for wrong in (GossipKeyring([KEYS[1]]), GossipKeyring([KEYS[2]])):
         with pytest.raises(CodecError, match="no key"):
-            wrong.open(sealed)
+            wrong.decrypt(sealed)
     with pytest.raises(CodecError, match="no key"):
-        Keyring([KEYS[0]]).open(sealed, b"other head")
+        GossipKeyring([KEYS[0]]).decrypt(sealed, b"other head")
 
 
 @pytest.mark.parametrize("plain", [b"", b"x", b"y" * 16, b"z" * 100])
@@ -209,30 +211,30 @@ def test_data_encrypted_by_memberlists_first_protocol_is_decrypted(plain: bytes)
     padding = 16 - len(plain) % 16
     nonce = bytes(range(12))
     sealed = AESGCM(KEYS[0]).encrypt(nonce, plain + bytes((padding,)) * padding, b"aad")
-    assert Keyring([KEYS[0]]).open(b"\0" + nonce + sealed, b"aad") == plain
+    assert GossipKeyring([KEYS[0]]).decrypt(b"\0" + nonce + sealed, b"aad") == plain
 
 
 @pytest.mark.parametrize("plain", [b"", b"\0", b"\x11" * 16, b"\x05\x05"])
 def test_wrong_padding_is_rejected(plain: bytes) -> None:
     nonce = bytes(range(12))
     with pytest.raises(CodecError, match="padding"):
-        Keyring([KEYS[0]]).open(b"\0" + nonce + AESGCM(KEYS[0]).encrypt(nonce, plain, None))
+        GossipKeyring([KEYS[0]]).decrypt(b"\0" + nonce + AESGCM(KEYS[0]).encrypt(nonce, plain, None))
 
 
 @pytest.mark.parametrize("data", [b"", b"\x01" * 28, b"\x02" * 100])
 def test_unencrypted_data_is_rejected(data: bytes) -> None:
     with pytest.raises(CodecError, match="not encrypted"):
-        Keyring([KEYS[0]]).open(data)
+        GossipKeyring([KEYS[0]]).decrypt(data)
 
 
 def test_keys_change_as_in_serf() -> None:
-    ring = Keyring([KEYS[0]])
+    ring = GossipKeyring([KEYS[0]])
     with pytest.raises(KeyringError, match="not in the keyring"):
-        ring.use(KEYS[1])
+        ring.set_primary(KEYS[1])
     ring.add(KEYS[1])
     ring.add(KEYS[0])
     assert ring.keys == (KEYS[0], KEYS[1])
-    ring.use(KEYS[1])
+    ring.set_primary(KEYS[1])
     assert ring.primary == KEYS[1]
     with pytest.raises(KeyringError, match="primary"):
         ring.remove(KEYS[1])
@@ -242,19 +244,19 @@ def test_keys_change_as_in_serf() -> None:
     with pytest.raises(KeyringError, match="15 bytes"):
         ring.add(bytes(15))
     with pytest.raises(KeyringError, match="needs a key"):
-        Keyring([])
+        GossipKeyring([])
 
 
 # ---- packets
 
 LAYERS = [
     {"crc": crc, "compress": compress, "keyring": keyring}
-    for crc, compress, keyring in itertools.product((False, True), (False, True), (None, Keyring(KEYS[:1])))
+    for crc, compress, keyring in itertools.product((False, True), (False, True), (None, GossipKeyring(KEYS[:1])))
 ]
 
 
 @pytest.mark.parametrize("layers", LAYERS)
-@pytest.mark.parametrize("count", [1, 4, MAX_PARTS])
+@pytest.mark.parametrize("count", [1, 4, MAX_COMPOUND_MESSAGES])
 def test_packets_survive_encoding(layers: dict[str, Any], count: int) -> None:
     messages = list(itertools.islice(itertools.cycle(PACKET), count))
     wire = make_packet([encode_message(message) for message in messages], **layers)
@@ -262,7 +264,7 @@ def test_packets_survive_encoding(layers: dict[str, Any], count: int) -> None:
 
 
 def test_packets_are_only_compressed_if_that_helps() -> None:
-    user = encode_message(User(bytes(1000)))
+    user = encode_message(UserMessage(bytes(1000)))
     assert len(make_packet([user], compress=True)) < 100
     assert make_packet([encode_message(Nack(1))], compress=True) == encode_message(Nack(1))
 
@@ -285,15 +287,15 @@ def test_damaged_packets_are_rejected_whole() -> None:
     with pytest.raises(CodecError, match="more than 16384 bytes"):
         read_packet(b"\x08" * 16385)
     with pytest.raises(CodecError, match="not encrypted"):
-        read_packet(make_packet(messages), Keyring(KEYS))
+        read_packet(make_packet(messages), GossipKeyring(KEYS))
     with pytest.raises(ValueError, match="128 messages"):
         make_compound([b"\x0b"] * 128)
 
 
 def test_a_small_packet_cannot_expand_into_a_huge_one() -> None:
-    with pytest.raises(CodecError, match=f"more than {MAX_PACKET} bytes"):
-        read_packet(compressed(encode_message(User(bytes(MAX_PACKET)))))
-    bomb = compressed(encode_message(User(bytes(MAX_PACKET - 1))))
+    with pytest.raises(CodecError, match=f"more than {MAX_PACKET_BYTES} bytes"):
+        read_packet(compress_message(encode_message(UserMessage(bytes(MAX_PACKET_BYTES)))))
+    bomb = compress_message(encode_message(UserMessage(bytes(MAX_PACKET_BYTES - 1))))
     assert len(bomb) < 1000
     assert read_packet(make_compound([bomb, make_compound([bomb])])) == [], "nested layers must not be unpacked"
 
@@ -301,8 +303,8 @@ def test_a_small_packet_cannot_expand_into_a_huge_one() -> None:
 # ---- streams
 
 
-def read_stream(wire: bytes, keyring: Keyring | None, size: int) -> StreamMessage | None:
-    reader = StreamReader(keyring)
+def read_stream(wire: bytes, keyring: GossipKeyring | None, size: int) -> StreamMessage | None:
+    reader = StreamDecoder(keyring)
     for at in range(0, len(wire), size):
         message = reader.feed(wire[at : at + size])
         if message is not None:
@@ -313,8 +315,8 @@ def read_stream(wire: bytes, keyring: Keyring | None, size: int) -> StreamMessag
 
 @pytest.mark.parametrize("message", STREAMS)
 @pytest.mark.parametrize("compress", [False, True])
-@pytest.mark.parametrize("keyring", [None, Keyring(KEYS)])
-def test_streams_survive_encoding(message: StreamMessage, compress: bool, keyring: Keyring | None) -> None:
+@pytest.mark.parametrize("keyring", [None, GossipKeyring(KEYS)])
+def test_streams_survive_encoding(message: StreamMessage, compress: bool, keyring: GossipKeyring | None) -> None:
     wire = make_stream(message, compress=compress, keyring=keyring)
     for size in (len(wire), 4096) if len(wire) > 20_000 else (len(wire), 4096, 7, 1):
         assert read_stream(wire, keyring, size) == message
@@ -325,47 +327,47 @@ def test_streams_survive_encoding(message: StreamMessage, compress: bool, keyrin
     ("wire", "wrong"),
     [
         (make_stream(PING), "not encrypted"),
-        pytest.param(make_stream(PING, keyring=Keyring([bytes(32)])), "no key can decrypt", id="another key"),
+        pytest.param(make_stream(PING, keyring=GossipKeyring([bytes(32)])), "no key can decrypt", id="another key"),
         (b"\x0a\xff\xff\xff\xff", "more than"),
     ],
 )
 def test_a_cluster_with_a_key_only_accepts_encrypted_streams(wire: bytes, wrong: str) -> None:
     with pytest.raises(CodecError, match=wrong):
-        StreamReader(Keyring(KEYS[:1])).feed(wire)
+        StreamDecoder(GossipKeyring(KEYS[:1])).feed(wire)
 
 
 @pytest.mark.parametrize(
     ("wire", "wrong"),
     [
-        pytest.param(make_stream(PING, keyring=Keyring(KEYS)), "this node has no key", id="no key"),
+        pytest.param(make_stream(PING, keyring=GossipKeyring(KEYS)), "this node has no key", id="no key"),
         (b"\x05", "kind 5"),
         (b"\x06" + pack({"Nodes": 1 << 40}), "nodes, more than"),
         (b"\x06" + pack({"Nodes": -1}), "nodes, more than"),
         (b"\x06" + pack({"UserStateLen": 1 << 40}), "the state has"),
         (b"\x08" + pack({"UserMsgLen": -1}), "the state has"),
-        (compressed(make_stream(STREAMS[0])[:-1]), "ends within its message"),
-        (compressed(b""), "ends within its message"),
+        (compress_message(make_stream(STREAMS[0])[:-1]), "ends within its message"),
+        (compress_message(b""), "ends within its message"),
         (b"\x00\xc1", "a value can't start"),
     ],
 )
 def test_invalid_streams_are_rejected(wire: bytes, wrong: str) -> None:
     with pytest.raises(CodecError, match=wrong):
-        StreamReader().feed(wire)
+        StreamDecoder().feed(wire)
 
 
 def test_the_size_of_streams_is_limited() -> None:
-    reader = StreamReader()
-    assert reader.feed(b"\x08" + pack({"UserMsgLen": MAX_STREAM})) is None
-    with pytest.raises(CodecError, match=f"more than {MAX_STREAM} bytes"):
-        reader.feed(bytes(MAX_STREAM))
-    inside = Keyring(KEYS).seal(b"")
+    reader = StreamDecoder()
+    assert reader.feed(b"\x08" + pack({"UserMsgLen": MAX_STREAM_BYTES})) is None
+    with pytest.raises(CodecError, match=f"more than {MAX_STREAM_BYTES} bytes"):
+        reader.feed(bytes(MAX_STREAM_BYTES))
+    inside = GossipKeyring(KEYS).encrypt(b"")
     with pytest.raises(CodecError, match="ends within"):
-        StreamReader(Keyring(KEYS)).feed(_sealed_stream(b"", inside))
+        StreamDecoder(GossipKeyring(KEYS)).feed(_sealed_stream(b"", inside))
 
 
 def _sealed_stream(plain: bytes, inside: bytes) -> bytes:
     head = b"\x0a" + len(inside).to_bytes(4, "big")
-    return head + Keyring(KEYS).seal(plain, head)
+    return head + GossipKeyring(KEYS).encrypt(plain, head)
 
 
 # ---- unknown peers
@@ -373,7 +375,7 @@ def _sealed_stream(plain: bytes, inside: bytes) -> bytes:
 
 def _take(data: bytes) -> Iterator[None]:
     for message in read_packet(data):
-        if isinstance(message, User):
+        if isinstance(message, UserMessage):
             decode_serf(message.body)
         yield
 
@@ -388,13 +390,13 @@ def test_random_datagrams_and_streams_only_raise_codec_errors() -> None:
         with contextlib.suppress(CodecError):
             accepted += sum(1 for _ in _take(data))
         with contextlib.suppress(CodecError):
-            StreamReader().feed(data)
+            StreamDecoder().feed(data)
     assert accepted, "no input got past the first check"
 
 
 @given(st.binary(max_size=400))
 def test_any_bytes_only_raise_codec_errors(data: bytes) -> None:
-    for take in (read_packet, decode_serf, StreamReader().feed, lambda data: read_packet(data, Keyring(KEYS))):
+    for take in (read_packet, decode_serf, StreamDecoder().feed, lambda data: read_packet(data, GossipKeyring(KEYS))):
         try:
             take(data)
         except CodecError:

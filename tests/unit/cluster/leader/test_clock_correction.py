@@ -7,18 +7,19 @@ import time
 
 import pytest
 
-from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
-from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.planner.timing.clock_correction import MARGIN
+from dkronpy.core.planner.timing.clock_correction import REWIND_MARGIN_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.store.contract import Put
 from tests.unit.cluster.leader.test_sessions import Bench, leading
 
@@ -30,13 +31,13 @@ def missed(fire: int, last: int = 0, count: int = 1) -> Execution:
     return Execution("busy", fire, state=State.MISSED, reason=late, fire=fire, finished=fire, last=last, count=count)
 
 
-async def write(resources: Resources, **records: object) -> None:
-    await resources.mirror.reached(
+async def write(resources: LeaderResources, **records: object) -> None:
+    await resources.mirror.wait_for_revision(
         await resources.store.commit([], [Put(key, encode(new)) for key, new in records.items()])
     )
 
 
-async def stopped(bench: Bench) -> tuple[Resources, ClockCorrection]:
+async def stopped(bench: Bench) -> tuple[LeaderResources, ClockCorrection]:
     """Stop the leader and return what the next one works with."""
     bench.leader.stop()
     resources = bench.leader._resources
@@ -70,7 +71,7 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
 
         mirror = resources.mirror
         assert mirror.cursor is not None
-        assert mirror.cursor.value.time <= time.time_ns() - MARGIN
+        assert mirror.cursor.value.time <= time.time_ns() - REWIND_MARGIN_NS
         state = mirror.states["busy"].value
         early = early_fires(state)
         assert early[0] == now + 2001 * SECOND
@@ -78,12 +79,14 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
         assert len(encode(state)) < 5000
         assert max(state.status_group, state.last_success or 0) <= time.time_ns()
         assert mirror.jobs["new"].value.since == mirror.jobs["new"].value.created <= time.time_ns()
-        assert [edit.since for edit in await resources.catalog.jobs.edits("new")] == [mirror.jobs["new"].value.since]
+        assert [edit.since for edit in await resources.catalog.jobs.list_edits("new")] == [
+            mirror.jobs["new"].value.since
+        ]
         assert mirror.pause is not None
         assert mirror.pause.value.since <= time.time_ns()
         assert mirror.calendars["c"].value.revisions[0].since <= time.time_ns()
         assert "busy" not in mirror.executions
-        ran, left = (await resources.history.query(Query(job="busy"))).executions
+        ran, left = (await resources.history.query(ExecutionQuery(job="busy"))).executions
         assert ran == between
         assert (left.fire, left.last) == (spans_now.fire, mirror.cursor.value.time - 1)
         assert left.count == (left.last - left.fire) // SECOND + 1
@@ -132,7 +135,7 @@ async def test_a_server_with_a_wrong_clock_corrects_nothing() -> None:
     async with leading() as bench:
         resources, _ = await stopped(bench)
         object.__setattr__(resources, "compare_clock", off)
-        with pytest.raises(Deposed, match="its clock is off"):
+        with pytest.raises(LeadershipLostError, match="its clock is off"):
             await ClockCorrection(resources, bench.epoch, clock_set=True).run()
 
 

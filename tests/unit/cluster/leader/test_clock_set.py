@@ -46,7 +46,7 @@ async def test_a_leader_notices_a_clock_change_during_its_start() -> None:
         resources, ahead = bench.leader._resources, [3600 * SECOND]
         bench.leader.stop()
 
-        def members() -> list[Member]:  # a leader that waits for nodes has loaded its board
+        def members() -> list[Member]:  # a leader that waits for nodes has loaded its scheduler state
             ahead[0] = 0
             return []
 

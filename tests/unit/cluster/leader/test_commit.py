@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.commit import Committer
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.store.contract import MAX_PARTS, Put, TooLarge
+from dkronpy.storage.store.contract import MAX_COMMIT_PARTS, CommitTooLargeError, Put
 from tests.support.storage.memory_store import MemoryStore
 
 
@@ -29,7 +29,7 @@ async def test_a_replaced_leader_writes_nothing(kind: str, record: object, reaso
     before = await store.get(keys.cursor())
     step = Step()
     step.cursor = Cursor(2, commit=1)
-    with pytest.raises(Deposed, match=reason):
+    with pytest.raises(LeadershipLostError, match=reason):
         await committer.commit(step)
     assert await store.get(keys.cursor()) == before
 
@@ -42,17 +42,17 @@ async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -
     committer = Committer(store, keys, Versioned(Epoch(1, "s1", 0), 0), None, lambda _: None)
     step = Step()
     step.cursor = Cursor(1)
-    step.done.update(("kills", ("job", number, 1, "n1")) for number in range(committer.max_changes + 1))
-    with pytest.raises(TooLarge):
+    step.handled_requests.update(("kills", ("job", number, 1, "n1")) for number in range(committer.max_changes + 1))
+    with pytest.raises(CommitTooLargeError):
         await committer.commit(step)
-    step.done.pop()
+    step.handled_requests.pop()
     await committer.commit(step)
 
     async def shrink_and_commit(guards, operations) -> int:
-        store.max_parts = MAX_PARTS
+        store.max_parts = MAX_COMMIT_PARTS
         return await MemoryStore.commit(store, guards, operations)
 
     store.commit = shrink_and_commit
-    with pytest.raises(Deposed, match="takes only smaller steps"):
+    with pytest.raises(LeadershipLostError, match="takes only smaller steps"):
         await committer.commit(step)
-    assert committer.max_changes < MAX_PARTS
+    assert committer.max_changes < MAX_COMMIT_PARTS

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.cluster.leader import failure_log
-from dkronpy.cluster.leader.failure_log import LINES, LINES_OF_JOB, FailureLog
+from dkronpy.cluster.leader.failure_log import MAX_LINES_PER_INTERVAL, MAX_LINES_PER_JOB, FailureLog
 from dkronpy.core.model.runs.execution import Execution, State
 from tests.support.mentions import Mentions
 
@@ -46,24 +46,24 @@ async def test_many_failures_are_counted(caplog: pytest.LogCaptureFixture) -> No
     told = FailureLog()
     for second in range(10):
         told.add([failed("often", second)])
-    assert len(caplog.records) == LINES_OF_JOB
+    assert len(caplog.records) == MAX_LINES_PER_JOB
     told.add(failed(f"job{number:03}") for number in range(1000))
-    assert len(caplog.records) == LINES
+    assert len(caplog.records) == MAX_LINES_PER_INTERVAL
     told.close()
-    [last] = caplog.messages[LINES:]
+    [last] = caplog.messages[MAX_LINES_PER_INTERVAL:]
     assert last == Mentions("980 more … often (7), job027 (1), job028 (1), job029 (1), job030 (1) … 969 other")
     told.add([failed("often")])
     assert caplog.messages[-1].startswith("an execution failed")
     told.close()
-    assert len(caplog.records) == LINES + 2
+    assert len(caplog.records) == MAX_LINES_PER_INTERVAL + 2
 
 
 async def test_the_count_is_logged_when_the_period_ends(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(failure_log, "PERIOD", 0.01)
+    monkeypatch.setattr(failure_log, "SUMMARY_INTERVAL_SECONDS", 0.01)
     FailureLog().add(failed("often", number) for number in range(10))
     async with asyncio.timeout(60):
-        while len(caplog.records) <= LINES_OF_JOB:  # noqa: ASYNC110 -- a log has no event
+        while len(caplog.records) <= MAX_LINES_PER_JOB:  # noqa: ASYNC110 -- a log has no event
             await asyncio.sleep(0.01)
     assert caplog.messages[-1] == Mentions("7 more … often (7)")

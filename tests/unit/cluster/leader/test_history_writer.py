@@ -9,15 +9,15 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from dkronpy.cluster.leader.history_writer import HistoryWriter, Stored
-from dkronpy.core.model.nodes.order import Ended
+from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
+from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.results import lost
+from dkronpy.core.planner.results import mark_lost
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, Query
+from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError, HistoryFullError
 from dkronpy.storage.history.store.history import StoreHistory
-from dkronpy.storage.store.contract import MAX_BYTES
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
 from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
@@ -28,9 +28,9 @@ async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() ->
     await history.open()
     gone = Execution("job", 5, 1, "n1", State.LOST, fire=5, finished=90, error="its node was gone")
     await history.write([gone], [])
-    stored = asyncio.Queue[Stored]()
+    stored = asyncio.Queue[StoredBatch]()
     writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
-    writer.add_late_report(Ended(gone.key, State.SUCCESS, 6, 50, 0, data='{"a":1}'))
+    writer.add_late_report(ExecutionEnded(gone.key, State.SUCCESS, 6, 50, 0, data='{"a":1}'))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [gone.key]
     found = await history.get(*gone.key)
@@ -44,12 +44,14 @@ async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() ->
 async def test_a_late_result_of_a_check_sets_its_status(check: bool) -> None:
     history = MemoryHistory()
     await history.open()
-    given_up = lost(Execution("job", 5, 1, "n1", State.RUNNING, spool="s"), 90, "its node was gone", check=check)
+    given_up = mark_lost(
+        Execution("job", 5, 1, "n1", State.RUNNING, spool="s"), 90, "its node was gone", job_is_check=check
+    )
     assert given_up.check is (CheckStatus.UNKNOWN if check else CheckStatus.NONE)
     await history.write([given_up], [])
-    stored = asyncio.Queue[Stored]()
+    stored = asyncio.Queue[StoredBatch]()
     writer = HistoryWriter(history, OutputFeed(), stored.put_nowait, AsyncMock())
-    writer.add_late_report(Ended(given_up.key, State.FAILED, 6, 50, 1))
+    writer.add_late_report(ExecutionEnded(given_up.key, State.FAILED, 6, 50, 1))
     running = asyncio.create_task(writer.run())
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [given_up.key]
     found = await history.get(*given_up.key)
@@ -71,19 +73,19 @@ async def test_a_full_history_is_reported_sooner_than_an_unavailable_one(
     async def failing_for(error: HistoryError) -> str | None:
         history.broken = error
         writer.add_result(Execution("job", 5, 1, "n1", State.SUCCESS), None)
-        while writer.away == 0:  # noqa: ASYNC110 -- there is no event for it
+        while writer.unavailable_seconds == 0:  # noqa: ASYNC110 -- there is no event for it
             await asyncio.sleep(0.01)
         return writer.fault
 
     async with asyncio.timeout(60):
         assert await failing_for(HistoryError("it is away")) is None
-        monkeypatch.setattr("dkronpy.cluster.leader.history_writer.PATIENCE", 0.0)
+        monkeypatch.setattr("dkronpy.cluster.leader.history_writer.FAULT_AFTER_SECONDS", 0.0)
         assert writer.fault == "it is away"
         monkeypatch.undo()
         history.broken = None
         await written.wait()
-        assert (writer.away, writer.fault) == (0, None)
-        assert await failing_for(HistoryFull("no room")) == "no room"
+        assert (writer.unavailable_seconds, writer.fault) == (0, None)
+        assert await failing_for(HistoryFullError("no room")) == "no room"
     running.cancel()
     await asyncio.wait([running])
 
@@ -92,14 +94,14 @@ async def written(history: History, results: Sequence[Execution]) -> None:
     """Write these results and their output, and wait until all are acknowledged."""
     missing, done = {result.key for result in results}, asyncio.Event()
 
-    def stored(part: Stored) -> None:
+    def stored(part: StoredBatch) -> None:
         missing.difference_update(part.reported)
         if not missing:
             done.set()
 
     writer = HistoryWriter(history, OutputFeed(), stored, AsyncMock())
     for result in results:
-        writer.add_result(result, Ended(result.key, result.state, 6, 50, 0, size=4, tail=b"text"))
+        writer.add_result(result, ExecutionEnded(result.key, result.state, 6, 50, 0, size=4, tail=b"text"))
     running = asyncio.create_task(writer.run())
     async with asyncio.timeout(60):
         await done.wait()
@@ -113,13 +115,13 @@ async def test_a_result_that_the_history_rejects_is_shortened(caplog: pytest.Log
     history = StoreHistory(store, "dkron")
     await history.open()
     results = [Execution(f"job{n}", 5, 1, "n1", State.SUCCESS, fire=5, finished=50) for n in range(30)]
-    results[7] = msgspec.structs.replace(results[7], error="a note", env={"LARGE": "x" * MAX_BYTES})
+    results[7] = msgspec.structs.replace(results[7], error="a note", env={"LARGE": "x" * MAX_COMMIT_BYTES})
     await written(history, results)
     cut = Mentions("a note; … no room")
     results[7] = msgspec.structs.replace(results[7], error=cut, env={})
     for result in results:
         assert await history.get(*result.key) == result
-        assert (await history.output(*result.key)).data == b"text"
+        assert (await history.read_output(*result.key)).data == b"text"
     assert [record.job for record in caplog.records if record.levelname == "ERROR"] == ["job7"]
     await history.close()
     await store.close()
@@ -138,4 +140,4 @@ async def test_a_history_that_fails_large_writes_gets_smaller_ones() -> None:
     await history.open()
     results = [Execution(f"job{n}", 5, 1, "n1", State.SUCCESS) for n in range(200)]
     await written(history, results)
-    assert await history.count(Query()) == 200
+    assert await history.count(ExecutionQuery()) == 200

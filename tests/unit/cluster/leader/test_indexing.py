@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.cluster.leader import maintenance
-from dkronpy.cluster.leader.maintenance import SHARE, index_outputs
+from dkronpy.cluster.leader.maintenance import MAX_INDEXING_TIME_FRACTION, index_outputs
 from dkronpy.storage.history.contract import HistoryError
 from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
@@ -21,7 +21,7 @@ class Steps(MemoryHistory):
         self.now = 0.0
         self.results: list[bool | HistoryError] = [True, True, False, HistoryError("away"), True]
 
-    async def index(self) -> bool:
+    async def update_text_index(self) -> bool:
         self.now += 1
         result = self.results.pop(0)
         if isinstance(result, HistoryError):
@@ -43,6 +43,6 @@ async def test_rests_between_steps(monkeypatch: pytest.MonkeyPatch, caplog: pyte
     leads = iter((False, *[True] * 5))
     with pytest.raises(asyncio.CancelledError):
         await index_outputs(history, lambda: next(leads))
-    rest = round(1 / SHARE - 1, 3)
+    rest = round(1 / MAX_INDEXING_TIME_FRACTION - 1, 3)
     assert pauses == [60, rest, rest, 60, 60, rest]
     assert Mentions("index … : away") in caplog.messages

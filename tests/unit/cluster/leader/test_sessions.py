@@ -15,36 +15,36 @@ import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.config import Settings
-from dkronpy.cluster.election.claims import Deposed, claim
+from dkronpy.cluster.election.claims import LeadershipLostError, claim_leadership
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.failure_log import FailureLog
-from dkronpy.cluster.leader.leader import CHECK, Leader
-from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.leader import CHECK_INTERVAL_SECONDS, Leader
+from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.term import take_over
 from dkronpy.cluster.metrics import Metrics
-from dkronpy.cluster.rpc.channel import MAX_FRAME
+from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.order import (
+from dkronpy.core.model.nodes.messages import (
     Attach,
-    Ended,
+    Dispatch,
+    DispatchBatch,
+    DispatchRejected,
+    ExecutionEnded,
     Inventory,
     LeaseGrant,
     LeaseRequest,
-    Order,
-    Orders,
-    Rejected,
     ResultsStored,
     ToNode,
 )
 from dkronpy.core.model.records import Epoch, TriggerRecord
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.planner.step import Dispatch
+from dkronpy.core.planner.step import PendingDispatch
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Guard, Operation
 from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
@@ -86,15 +86,15 @@ class RecordingSession:
     def close(self) -> None:
         pass
 
-    def orders(self) -> list[Order]:
-        return [run for message in self.sent if isinstance(message, Orders) for run in message.orders]
+    def orders(self) -> list[Dispatch]:
+        return [run for message in self.sent if isinstance(message, DispatchBatch) for run in message.orders]
 
 
 class Bench:
     """A leader, its store and its jobs."""
 
     def __init__(
-        self, leader: Leader, epoch: Versioned[Epoch], store: SlowStore, jobs: Jobs, history: MemoryHistory
+        self, leader: Leader, epoch: Versioned[Epoch], store: SlowStore, jobs: JobRecordWriter, history: MemoryHistory
     ) -> None:
         self.leader = leader
         self.epoch = epoch
@@ -125,12 +125,12 @@ async def leading(lost_after: float = 120, **more: Any) -> AsyncGenerator[Bench]
     await store.open()
     await history.open()
     mirror = Mirror(store, keys)
-    catalog = Catalog(store, mirror, history, time.time_ns, Sealing(lambda: [b"k" * 32]))
+    catalog = Catalog(store, mirror, history, time.time_ns, SecretCipher(lambda: [b"k" * 32]))
     watching = asyncio.create_task(mirror.run())
     await mirror.loaded.wait()
-    epoch = await claim(store, keys, "s1", time.time_ns)
+    epoch = await claim_leadership(store, keys, "s1", time.time_ns)
     bench: Bench
-    resources = Resources(
+    resources = LeaderResources(
         store=store,
         keys=keys,
         mirror=mirror,
@@ -183,11 +183,11 @@ async def test_orders_that_are_large_together_are_sent_apart() -> None:
     async with leading() as bench:
         session = bench.attach()
         config = {"command": "x" * 100_000}
-        orders = [Order("job", n, 1, "n1", "shell", config, {"LARGE": "x" * 64_000}) for n in range(252)]
+        orders = [Dispatch("job", n, 1, "n1", "shell", config, {"LARGE": "x" * 64_000}) for n in range(252)]
         sessions = bench.leader.sessions
-        sessions.send_orders([Dispatch(order, "spool") for order in orders], sessions.current())
+        sessions.send_dispatches([PendingDispatch(order, "spool") for order in orders], sessions.current())
         assert session.orders() == orders
-        assert max(len(msgspec.msgpack.encode(message)) for message in session.sent) < MAX_FRAME // 4
+        assert max(len(msgspec.msgpack.encode(message)) for message in session.sent) < MAX_FRAME_BYTES // 4
 
 
 @on_virtual_clocks
@@ -208,10 +208,10 @@ async def test_a_rejected_order_is_repeated_once_in_the_next_session() -> None:
         first = bench.attach()
         await bench.ask_for_a_run()
         (run,) = await eventually(first.orders)
-        bench.leader.sessions.receive(first, Rejected(run.key, "the start lease is over", again=True))
+        bench.leader.sessions.receive(first, DispatchRejected(run.key, "the start lease is over", again=True))
         bench.leader.sessions.detach(first)
         second = bench.attach()
-        bench.leader.sessions.receive(first, Rejected(run.key, "said too late", again=True))
+        bench.leader.sessions.receive(first, DispatchRejected(run.key, "said too late", again=True))
         await eventually(second.orders)
         await asyncio.sleep(0.3)
         assert len(second.orders()) == 1
@@ -251,7 +251,7 @@ async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
         session = bench.leader.sessions.attach("n1", RecordingSession)
         await asyncio.sleep(0.2)
         assert not [message for message in session.sent if isinstance(message, ResultsStored)]
-        bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
+        bench.leader.sessions.receive(session, ExecutionEnded(run.key, State.SUCCESS, 1, 2, 0))
         await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         assert bench.history.state(run.key) is State.SUCCESS
 
@@ -268,7 +268,7 @@ async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(pol
         if policy is CatchupPolicy.NONE:
             await eventually(lambda: bench.history.state(first.key) is State.LOST)
         else:
-            await eventually(lambda: bench.leader.sessions.missing_for("n1") > 2 * CHECK)
+            await eventually(lambda: bench.leader.sessions.seconds_disconnected("n1") > 2 * CHECK_INTERVAL_SECONDS)
             assert bench.history.state(first.key) is None
             session = bench.attach()
             await eventually(lambda: first in session.orders())
@@ -283,9 +283,9 @@ async def test_an_unconfirmed_fire_also_waits_for_a_node_that_leaves_during_a_sl
         bench.store.held.clear()
         await bench.store.waits.wait()
         bench.leader.sessions.detach(session)
-        await asyncio.sleep(10 + 3 * CHECK)
+        await asyncio.sleep(10 + 3 * CHECK_INTERVAL_SECONDS)
         bench.store.held.set()
-        await asyncio.sleep(3 * CHECK)
+        await asyncio.sleep(3 * CHECK_INTERVAL_SECONDS)
         assert bench.history.state(first.key) is None
         session = bench.attach()
         await eventually(lambda: first in session.orders())
@@ -300,7 +300,7 @@ async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
         bench.leader.sessions.detach(session)
         await asyncio.sleep(40)
         session = bench.leader.sessions.attach("n1", RecordingSession)
-        bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
+        bench.leader.sessions.receive(session, ExecutionEnded(run.key, State.SUCCESS, 1, 2, 0))
         await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         bench.leader.sessions.receive(session, Inventory("spool", ()))
         await bench.ask()
@@ -316,13 +316,13 @@ async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
         async with leading() as bench:
             bench.store.cut()
             bench.store.connect()
-            await eventually(lambda: bench.leader._resources.mirror.gaps)
-            await asyncio.sleep(1.5 * CHECK)
+            await eventually(lambda: bench.leader._resources.mirror.reload_count)
+            await asyncio.sleep(1.5 * CHECK_INTERVAL_SECONDS)
 
     with pytest.raises(ExceptionGroup) as caught:
         await lead()
     (deposed,) = caught.value.exceptions
-    assert isinstance(deposed, Deposed)
+    assert isinstance(deposed, LeadershipLostError)
     assert "edits are missing" in str(deposed)
 
 
@@ -354,14 +354,16 @@ async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option:
     async with leading() as bench:
         sessions = bench.leader.sessions
         session = sessions.attach("n1", RecordingSession)
-        order = Order("job", 1, 1, "n1", executor, {option: "true"})
+        order = Dispatch("job", 1, 1, "n1", executor, {option: "true"})
         sessions.receive(session, Inventory("spool", (), takes_secrets=True))
         with patch.object(type(sessions._inbox), "reject") as reject:
-            sessions.send_orders([Dispatch(order, "spool")], sessions.current())
-        assert reject.call_args[0][0] == Rejected(order.key, f"node n1 doesn't know the option {option}: upgrade it")
+            sessions.send_dispatches([PendingDispatch(order, "spool")], sessions.current())
+        assert reject.call_args[0][0] == DispatchRejected(
+            order.key, f"node n1 doesn't know the option {option}: upgrade it"
+        )
         assert session.orders() == []
         sessions.receive(session, Inventory("spool", (), knows_later_options=True))
-        sessions.send_orders([Dispatch(order, "spool")], sessions.current())
+        sessions.send_dispatches([PendingDispatch(order, "spool")], sessions.current())
         assert [sent.config for sent in session.orders()] == [order.config]
 
 

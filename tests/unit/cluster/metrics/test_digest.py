@@ -10,9 +10,15 @@ from fastdigest import TDigest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.cluster.metrics.job_metrics import CENTROIDS, QUANTILES, fold, quantiles_among, quantiles_of
+from dkronpy.cluster.metrics.job_metrics import (
+    DEFAULT_QUANTILES,
+    MAX_CENTROIDS,
+    add_to_digest,
+    estimate_quantiles,
+    exact_quantiles,
+)
 
-WANTED = (*QUANTILES, 0.25, 0.75)
+WANTED = (*DEFAULT_QUANTILES, 0.25, 0.75)
 SPREADS = {
     "alike": lambda rng: 10 + rng.gauss(0, 0.001),
     "even": lambda rng: rng.random() * 100,
@@ -46,19 +52,19 @@ def test_quantiles_are_within_one_percent_of_rank(rng, spreads, size, order, bat
     digest = b""
     step = batch if batch > 1 or size < 200 else 16
     for start in range(0, size, step):
-        digest = fold(digest, values[start : start + step])
-    found, ordered = quantiles_of(digest, WANTED), sorted(values)
+        digest = add_to_digest(digest, values[start : start + step])
+    found, ordered = estimate_quantiles(digest, WANTED), sorted(values)
     rising = [value for _, value in sorted(zip(WANTED, found, strict=True))]
     assert all(a <= b * (1 + 1e-9) for a, b in pairwise(rising))
     for value, quantile in zip(found, WANTED, strict=True):
         assert off(ordered, value, quantile) <= max(0.01, 1 / size), (quantile, value)
-    assert len(digest) < 18 * CENTROIDS
+    assert len(digest) < 18 * MAX_CENTROIDS
 
 
 def test_merged_digests_are_as_accurate() -> None:
     values = [float(number * number % 9973) for number in range(5000)]
-    merged = TDigest.from_values(values[:2500], max_centroids=CENTROIDS)
-    merged.merge_inplace(TDigest.from_values(values[2500:], max_centroids=CENTROIDS))
+    merged = TDigest.from_values(values[:2500], max_centroids=MAX_CENTROIDS)
+    merged.merge_inplace(TDigest.from_values(values[2500:], max_centroids=MAX_CENTROIDS))
     assert all(
         off(sorted(values), value, at) <= 0.01 for value, at in zip(merged.quantile_vec(WANTED), WANTED, strict=True)
     )
@@ -66,14 +72,14 @@ def test_merged_digests_are_as_accurate() -> None:
 
 @given(st.lists(st.floats(0, 1e6), min_size=1, max_size=50), st.floats(0, 1))
 def test_few_values_have_exact_quantiles(values: list[float], quantile: float) -> None:
-    (found,) = quantiles_among(values, [quantile])
+    (found,) = exact_quantiles(values, [quantile])
     assert min(values) <= found <= max(values)
     assert off(sorted(values), found, quantile) <= 1 / len(values)
-    assert quantiles_among([1.0, 2.0, 4.0], [0, 0.5, 0.75, 1]) == (1, 2, 3, 4)
+    assert exact_quantiles([1.0, 2.0, 4.0], [0, 0.5, 0.75, 1]) == (1, 2, 3, 4)
 
 
 def test_empty_and_invalid_digests() -> None:
-    assert quantiles_of(b"", WANTED) == quantiles_among([], WANTED) == ()
-    for damaged in (b"nonsense", fold(b"", [1.0])[:-3]):
+    assert estimate_quantiles(b"", WANTED) == exact_quantiles([], WANTED) == ()
+    for damaged in (b"nonsense", add_to_digest(b"", [1.0])[:-3]):
         with pytest.raises(ValueError, match="not a digest"):
-            fold(damaged, [1.0])
+            add_to_digest(damaged, [1.0])

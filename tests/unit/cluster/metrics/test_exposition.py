@@ -22,18 +22,20 @@ from dkronpy.api.cluster.monitoring import MetricsRoutes
 from dkronpy.cluster.metrics import LeaderView, Metrics
 from dkronpy.cluster.metrics.exporter import Exporter
 from dkronpy.cluster.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges
-from dkronpy.cluster.metrics.job_metrics import JobRow, JobText, RunningRow, fold
-from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.metrics.job_metrics import JobMetricsRenderer, JobRow, RunningRow, add_to_digest
+from dkronpy.cluster.replication.diagnostics import ClusterView
 from dkronpy.cluster.replication.gauges import StoreGauges
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.nodes.order import Ended
-from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.outage import Flapping, Outage, OutageKind
 from dkronpy.core.model.records import Cursor, Drain, Pause
 from dkronpy.core.model.runs.execution import Execution, State, Usage
-from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.core.model.runs.statistics import ExecutionSummary, JobStatistics, RunStatistics
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.step import Step
 from dkronpy.features.alerts.kinds import ALARMS, SILENCES
 from dkronpy.features.alerts.metrics import AlertGauges
@@ -44,15 +46,15 @@ from dkronpy.features.dsari.model import SourceReport
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.store.contract import Event
+from dkronpy.storage.store.contract import StoreEvent
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 from tests.unit.cluster.replication.standings import member
 
 ROOT = Path(__file__).parents[4]
 T0 = 1_700_000_000_000_000_000
-FIGURES = Figures(0, 12, 2, 1, 1, observed=11, run_time=5_500_000_000, latency=110_000_000, cpu=2_500_000_000)
-LAST = RunMark("1-1-n1", T0, T0 + 5_000_000, T0 + 505_000_000, 3, Usage(1_000_000_000, 96 << 20))
+FIGURES = RunStatistics(0, 12, 2, 1, 1, observed=11, run_time=5_500_000_000, latency=110_000_000, cpu=2_500_000_000)
+LAST = ExecutionSummary("1-1-n1", T0, T0 + 5_000_000, T0 + 505_000_000, 3, Usage(1_000_000_000, 96 << 20))
 VALUES = (0.1, 0.2, 0.5, 0.9, 0.99)
 
 
@@ -70,8 +72,12 @@ def leading(**options: Any) -> Metrics:
     metrics = Metrics(**options)
     running = Execution("job-1", T0, 1, "n1", State.RUNNING, fire=T0, started=T0 + 1_000_000)
     jobs = {name: Job(name, 1) for name in ("job-1", "job-2")}
-    snapshot = Snapshot(jobs, {name: JobState(adopted=1) for name in jobs}, [running], {}, [], {}, Cursor(T0), None)
-    metrics.lead = LeaderView(Board(snapshot, epoch=1, rng=random.Random(1), now=T0), Rows(), lambda: T0)
+    snapshot = SchedulerSnapshot(
+        jobs, {name: JobState(adopted=1) for name in jobs}, [running], {}, [], {}, Cursor(T0), None
+    )
+    metrics.leader_view = LeaderView(
+        SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=T0), Rows(), lambda: T0
+    )
     metrics.registry.register(JobDirectoryGauges(lambda: SourceReport("/etc/dsari")))
     metrics.registry.register(DiskGauges(ROOT))
     metrics.registry.register(StoreGauges(lambda: ClusterView(member("s1")), 1 << 30, lambda: T0))
@@ -79,21 +85,21 @@ def leading(**options: Any) -> Metrics:
     metrics.registry.register(CertificateGauge("http", lambda: {"server": 5e6}))
     keys = Keys("dkron", FEATURE_KINDS)
     mirror = Mirror(MemoryStore(), keys)
-    paused = Event(keys.pause(), encode(Pause(T0 - 30 * 10**9)), 1)
-    mirror._apply([Event(keys.drain("n1"), encode(Drain(T0 - 60 * 10**9)), 1), paused])
+    paused = StoreEvent(keys.pause(), encode(Pause(T0 - 30 * 10**9)), 1)
+    mirror._apply([StoreEvent(keys.drain("n1"), encode(Drain(T0 - 60 * 10**9)), 1), paused])
     alarms = {"disk-n1": Alarm("full", T0 - 90 * 10**9, "n1"), "clock-n1": Alarm("off", T0 - 10**9, "n1", ended=T0)}
-    mirror._apply([Event(keys.of(ALARMS)(name), encode(alarm), 1) for name, alarm in alarms.items()])
-    failed = Outage(Problem.FAILED, since=T0, due=T0)
-    mirror._apply([Event(keys.job(name), encode(job), 1) for name, job in jobs.items()])
-    mirror._apply([Event(keys.state("job-1"), encode(JobState(outage=failed)), 1)])
-    mirror._apply([Event(keys.state("job-2"), encode(JobState(flapping=Flapping(T0, outages=3))), 1)])
+    mirror._apply([StoreEvent(keys.of(ALARMS)(name), encode(alarm), 1) for name, alarm in alarms.items()])
+    failed = Outage(OutageKind.FAILED, since=T0, due=T0)
+    mirror._apply([StoreEvent(keys.job(name), encode(job), 1) for name, job in jobs.items()])
+    mirror._apply([StoreEvent(keys.state("job-1"), encode(JobState(outage=failed)), 1)])
+    mirror._apply([StoreEvent(keys.state("job-2"), encode(JobState(flapping=Flapping(T0, outages=3))), 1)])
     silences = {"a": Silence(jobs=("job-1",), until=2 * T0), "b": Silence(nodes=("n2",), until=2 * T0)}
-    mirror._apply([Event(keys.of(SILENCES)(id), encode(silence), 1) for id, silence in silences.items()])
+    mirror._apply([StoreEvent(keys.of(SILENCES)(id), encode(silence), 1) for id, silence in silences.items()])
     nodes = [Member("n1", "", 1, {}), Member("n2", "", 1, {}, MemberStatus.FAILED)]
     metrics.registry.register(
-        ClusterGauges(lambda: metrics.lead is not None, mirror, lambda: nodes, lambda: {"n2": -3.5}, lambda: T0)
+        ClusterGauges(lambda: metrics.leader_view is not None, mirror, lambda: nodes, lambda: {"n2": -3.5}, lambda: T0)
     )
-    metrics.registry.register(AlertGauges(lambda: metrics.lead is not None, mirror, lambda: nodes, lambda: T0))
+    metrics.registry.register(AlertGauges(lambda: metrics.leader_view is not None, mirror, lambda: nodes, lambda: T0))
     metrics.fires.labels("run", "").inc()
     metrics.checks.add(Execution("job-2", T0, 1, "n1", State.SUCCESS, finished=T0, check=CheckStatus.OK), b"OK | a=1s")
     return metrics
@@ -108,9 +114,9 @@ async def served(metrics: Metrics) -> str:
 async def exported(**options: Any) -> str:
     history = MemoryHistory()
     await history.open()
-    digest = fold(b"", VALUES)
-    await history.write_figures([JobFigures("job-1", 7, 5, FIGURES, LAST, digest, digest)])
-    return (await Exporter(history, JobText(**options), cache_time=120).exposition()).decode()
+    digest = add_to_digest(b"", VALUES)
+    await history.write_statistics([JobStatistics("job-1", 7, 5, FIGURES, LAST, digest, digest)])
+    return (await Exporter(history, JobMetricsRenderer(**options), cache_time=120).exposition()).decode()
 
 
 def samples(text: str) -> dict[tuple[str, frozenset[tuple[str, str]]], float]:
@@ -188,8 +194,8 @@ async def test_dsaris_metrics_have_dsaris_names_of_jobs() -> None:
         )
     ]
     rows.append(row("b"))
-    text = JobText(dsari=True)
-    found = samples("".join(text.parts(rows, [RunningRow("nightly-report", "1-1-n", 1, 2)])))
+    text = JobMetricsRenderer(dsari=True)
+    found = samples("".join(text.render(rows, [RunningRow("nightly-report", "1-1-n", 1, 2)])))
 
     def names(metric: str) -> list[str]:
         return [dict(labels)["job_name"] for name, labels in found if name == metric]
@@ -198,12 +204,12 @@ async def test_dsaris_metrics_have_dsaris_names_of_jobs() -> None:
     assert names("dkron_runs_total") == ["nightly-report-copy", "nightly-report", "a", "b"]
     assert names("dsari_running_run_start_time") == ["Nightly Report"]
     assert names("dkron_running_run_start_time") == ["nightly-report"]
-    assert 'dsari_run_count{job_name="Nightly Report"}' in "".join(text.parts(rows[:1], ())), "the original is gone"
+    assert 'dsari_run_count{job_name="Nightly Report"}' in "".join(text.render(rows[:1], ())), "the original is gone"
 
 
 async def test_only_the_leader_exports_the_cluster() -> None:
     metrics = leading()
-    metrics.lead = None
+    metrics.leader_view = None
     names = {name for name, _ in samples(await served(metrics))}
     assert "dkron_leader" in names
     assert not {name for name in names if re.match(r"dkron_(run|last|job|cursor|queued|groups|waiting|time)", name)} - {
@@ -227,8 +233,8 @@ async def test_nodes_drains_the_pause_and_alarms() -> None:
 async def test_an_order_that_never_arrived_counts_as_missed() -> None:
     metrics = Metrics()
     dispatched = Execution("a", T0, 1, "n1", State.DISPATCHED)
-    metrics.stepped(Step(decided=[dispatched]))
-    metrics.stepped(Step(results=[(Execution("a", T0, 1, "n1", State.MISSED, reason="no_target"), None)]))
+    metrics.record_step(Step(decided=[dispatched]))
+    metrics.record_step(Step(results=[(Execution("a", T0, 1, "n1", State.MISSED, reason="no_target"), None)]))
     found = samples(await served(metrics))
     assert found["dkron_fires_total", frozenset({("outcome", "run"), ("reason", "")})] == 1
     assert found["dkron_fires_total", frozenset({("outcome", "missed"), ("reason", "no_target")})] == 1
@@ -242,8 +248,8 @@ def test_waiting_for_a_place_is_no_slow_dispatch() -> None:
         started=T0 + 71 * second, finished=T0 + 80 * second,
     )  # fmt: skip
     slow = Execution("b", T0, 1, "n1", State.SUCCESS, fire=T0, started=T0 + 3 * second, finished=T0 + 4 * second)
-    report = Ended(slow.key, State.SUCCESS, None, T0)
-    metrics.stepped(Step(results=[(waited, report), (slow, report)]))
+    report = ExecutionEnded(slow.key, State.SUCCESS, None, T0)
+    metrics.record_step(Step(results=[(waited, report), (slow, report)]))
     assert metrics.registry.get_sample_value("dkron_lateness_seconds_sum") == 74
     assert metrics.registry.get_sample_value("dkron_dispatch_seconds_sum") == 4
 
@@ -251,8 +257,8 @@ def test_waiting_for_a_place_is_no_slow_dispatch() -> None:
 async def test_the_results_of_the_newest_run_of_a_check() -> None:
     """A check that picks one of several nodes has no result on the others."""
     metrics = leading()
-    assert metrics.lead is not None
-    metrics.lead.board.states["job-2"] = JobState(adopted=1, status_group=T0 + 2)
+    assert metrics.leader_view is not None
+    metrics.leader_view.scheduler.states["job-2"] = JobState(adopted=1, status_group=T0 + 2)
     for group, node, status in (
         (T0 + 2, "n2", CheckStatus.OK),
         (T0 + 1, "n1", CheckStatus.CRITICAL),
@@ -264,23 +270,23 @@ async def test_the_results_of_the_newest_run_of_a_check() -> None:
 
 
 def test_names_with_quotes() -> None:
-    text = "".join(JobText().parts([row('a "b"\\c\n')], [RunningRow('a "b"\\c\n', "1-1-n", 1, 2)]))
+    text = "".join(JobMetricsRenderer().render([row('a "b"\\c\n')], [RunningRow('a "b"\\c\n', "1-1-n", 1, 2)]))
     assert samples(text)["dkron_runs_total", frozenset({("job_name", 'a "b"\\c\n')})] == 12
 
 
 def test_missed_runs() -> None:
     """The exporter does not know missed runs, and does not export them."""
-    rows = [JobRow("nowhere", 0, 0, Figures(), None, missed=3), JobRow("unknown", 0, 0, Figures(), None)]
-    found = samples("".join(JobText().parts(rows, ())))
+    rows = [JobRow("nowhere", 0, 0, RunStatistics(), None, missed=3), JobRow("unknown", 0, 0, RunStatistics(), None)]
+    found = samples("".join(JobMetricsRenderer().render(rows, ())))
     missed = {labels: value for (name, labels), value in found.items() if name == "dkron_runs_missed_total"}
     assert missed == {frozenset({("job_name", "nowhere")}): 3}
 
 
 def test_the_quantiles_of_few_runs() -> None:
-    figures = Figures()
+    figures = RunStatistics()
     for seconds in (1, 2, 4):
-        figures = figures.observing(seconds * 10**9, seconds * 10**8, folded=0)
-    found = samples("".join(JobText([0.5, 0.75]).parts([JobRow("a", 3, 0, figures, None)], ())))
+        figures = figures.with_observation(seconds * 10**9, seconds * 10**8, digested=0)
+    found = samples("".join(JobMetricsRenderer([0.5, 0.75]).render([JobRow("a", 3, 0, figures, None)], ())))
     for metric, unit in (("dkron_run_duration_seconds", 1), ("dkron_run_latency_seconds", 0.1)):
         for quantile, value in (("0.5", 2), ("0.75", 3)):
             seen = found[metric, frozenset({("job_name", "a"), ("quantile", quantile)})]
@@ -290,34 +296,34 @@ def test_the_quantiles_of_few_runs() -> None:
 def test_only_changed_rows_of_ten_thousand_jobs_are_rewritten(monkeypatch: pytest.MonkeyPatch) -> None:
     """The goal is 500 ms on an idle machine."""
     rows = [row(f"job-{number}") for number in range(10_000)]
-    text = JobText()
+    text = JobMetricsRenderer()
     begun = time.process_time()
-    first = "".join(text.parts(rows, ()))
+    first = "".join(text.render(rows, ()))
     assert len(first) > 10_000_000
     assert time.process_time() - begun < 1.5
     changed = [*rows[:-1], row("job-9999")]
     written: list[str] = []
     whole = text._lines
     monkeypatch.setattr(text, "_lines", lambda row, name: (written.append(row.job), whole(row, name))[1])
-    assert "".join(text.parts(changed, ())) == first
+    assert "".join(text.render(changed, ())) == first
     assert written == ["job-9999"], "unchanged rows should be reused"
 
 
 async def test_the_exporter_caches_its_metrics() -> None:
     history, clock = MemoryHistory(), [0.0]
     await history.open()
-    exporter = Exporter(history, JobText(), cache_time=120, clock=lambda: clock[0])
+    exporter = Exporter(history, JobMetricsRenderer(), cache_time=120, clock=lambda: clock[0])
 
     async def runs() -> float | None:
         return samples((await exporter.exposition()).decode()).get(("dkron_runs_total", frozenset({("job_name", "a")})))
 
     assert await runs() is None
-    await history.write_figures([JobFigures("a", 1, 0, Figures(0, 1))])
+    await history.write_statistics([JobStatistics("a", 1, 0, RunStatistics(0, 1))])
     clock[0] = 119
     assert await runs() is None
     clock[0] = 120
     assert await runs() == 1
-    await history.write_figures([JobFigures("a", 2, 0, Figures(0, 2))])
+    await history.write_statistics([JobStatistics("a", 2, 0, RunStatistics(0, 2))])
     await history.close()
     assert await runs() == 1
     clock[0] = 300

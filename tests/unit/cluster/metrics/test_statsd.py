@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from dkronpy.cluster.metrics.statsd import DATAGRAM, Statsd
+from dkronpy.cluster.metrics.statsd import MAX_DATAGRAM_BYTES, Statsd
 from dkronpy.core.model.runs.execution import Execution, State
 
 RUN = Execution(
@@ -34,7 +34,7 @@ def sink_to(receiver: socket.socket, node: str, tags: list[str] | None) -> Stats
 def sent(receiver: socket.socket) -> list[str]:
     """Return the lines of one datagram."""
     data = receiver.recv(65536)
-    assert len(data) <= DATAGRAM
+    assert len(data) <= MAX_DATAGRAM_BYTES
     return data.decode().split("\n")
 
 
@@ -48,7 +48,7 @@ def registry() -> CollectorRegistry:
 
 async def test_an_execution_and_the_nodes_metrics(receiver: socket.socket) -> None:
     with closing(sink_to(receiver, "n.1", None)) as sink:
-        sink.ended(RUN)
+        sink.record_execution(RUN)
         sink.report(known := registry())
         await asyncio.sleep(0.2)
         assert sent(receiver) == [
@@ -68,7 +68,7 @@ async def test_an_execution_and_the_nodes_metrics(receiver: socket.socket) -> No
 async def test_tags(receiver: socket.socket) -> None:
     with closing(sink_to(receiver, "n1", ["dc:a"])) as sink:
         sink.count("agent.leadership_acquired")
-        sink.ended(Execution("j", 1, 1, "n1", State.LOST, finished=5))
+        sink.record_execution(Execution("j", 1, 1, "n1", State.LOST, finished=5))
         sink.gauge("level", 2)
     assert sent(receiver) == [
         "dkron.agent.leadership_acquired:1|c|#dc:a,node:n1",

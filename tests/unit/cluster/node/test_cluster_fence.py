@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dkronpy.cluster.node.cluster_fence import ClusterFence
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.nodes.store_id import TAG, StoreId
+from dkronpy.core.model.nodes.store_id import STORE_ID_TAG, StoreId
 
 OWN, RECOVERED, OTHER = StoreId("own"), StoreId("own", 1), StoreId("other")
 
 
 def server(store, status=MemberStatus.ALIVE):
-    return Member("s1", "host", 1, {"server": "true", TAG: str(store)}, status)
+    return Member("s1", "host", 1, {"server": "true", STORE_ID_TAG: str(store)}, status)
 
 
 def started(folder, *members):
@@ -29,7 +29,7 @@ def test_an_agent_changes_to_another_cluster_only_when_its_own_has_no_server(tmp
     started(tmp_path).admit(OWN)
     assert "another cluster, that of s1" in started(tmp_path, server(OWN)).admit(OTHER)
     assert started(tmp_path, server(OWN, MemberStatus.FAILED)).admit(OTHER) is None
-    assert started(tmp_path).obeyed == OTHER
+    assert started(tmp_path).store_id == OTHER
 
 
 def test_a_damaged_file_does_not_keep_an_agent_from_working(tmp_path):

@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.cluster.node.limits import refusal
-from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED, Limits, parse_command
-from dkronpy.core.model.nodes.order import Inventory, Order
+from dkronpy.cluster.node.limits import why_forbidden
+from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES, NodeLimits, parse_allowed_command
+from dkronpy.core.model.nodes.messages import Dispatch, Inventory
 from tests.support.mentions import Mentions
 
 OWN = pwd.getpwuid(os.geteuid())
@@ -25,12 +25,12 @@ def order(
     env: dict[str, str] | None = None,
     overrides: dict[str, str] | None = None,
     **config: str,
-) -> Order:
-    return Order("job", 1, 1, "n1", "shell", {"command": command, **config}, env or {}, overrides or {})
+) -> Dispatch:
+    return Dispatch("job", 1, 1, "n1", "shell", {"command": command, **config}, env or {}, overrides or {})
 
 
 def allows(entries: list[str], command: str, **fields: Any) -> bool:
-    return not refusal(order(command, **fields), Limits(commands=tuple(entries)))
+    return not why_forbidden(order(command, **fields), NodeLimits(commands=tuple(entries)))
 
 
 @pytest.mark.parametrize(
@@ -81,9 +81,9 @@ def test_a_job_sets_only_the_variables_that_the_entry_names() -> None:
     for fields in refused:
         assert not allows(entries, "/opt/backup", **fields), fields
     given = order("/opt/backup", overrides={"TARGET": "db1", "PYTHONPATH": "/tmp"})
-    assert refusal(given, Limits(commands=tuple(entries))) == Mentions("allow-commands … have PYTHONPATH")
-    in_config = Order("job", 1, 1, "n1", "shell", {"command": "/opt/backup", "env": "PATH=/tmp"})
-    assert refusal(in_config, Limits(commands=tuple(entries))) == Mentions("allow-commands … have PATH")
+    assert why_forbidden(given, NodeLimits(commands=tuple(entries))) == Mentions("allow-commands … have PYTHONPATH")
+    in_config = Dispatch("job", 1, 1, "n1", "shell", {"command": "/opt/backup", "env": "PATH=/tmp"})
+    assert why_forbidden(in_config, NodeLimits(commands=tuple(entries))) == Mentions("allow-commands … have PATH")
 
 
 def test_the_run_appended_to_a_command_counts() -> None:
@@ -93,7 +93,7 @@ def test_the_run_appended_to_a_command_counts() -> None:
 
 def test_users() -> None:
     def refused(allowed: list[str], user: str = "") -> str:
-        return refusal(order(su=user) if user else order(), Limits(users=tuple(allowed)))
+        return why_forbidden(order(su=user) if user else order(), NodeLimits(users=tuple(allowed)))
 
     for user in ("", OWN.pw_name, str(OWN.pw_uid)):
         assert refused([], user) == ""
@@ -108,30 +108,36 @@ def test_users() -> None:
 
 
 def test_executors() -> None:
-    request = Order("job", 1, 1, "n1", "http", {"method": "GET", "url": "http://127.0.0.1:1/"})
-    assert refusal(request, Limits(executors=("shell",))) == "allow-executors does not have http"
-    assert refusal(order(), Limits(executors=())) == "allow-executors does not have shell"
-    assert refusal(order(), Limits(executors=("shell",))) == ""
-    assert refusal(request, Limits(users=(), commands=())) == "", "these only concern commands"
-    assert refusal(order(), Limits()) == ""
-    docker = Order("job", 1, 1, "n1", "docker", {"image": "busybox"})
+    request = Dispatch("job", 1, 1, "n1", "http", {"method": "GET", "url": "http://127.0.0.1:1/"})
+    assert why_forbidden(request, NodeLimits(executors=("shell",))) == "allow-executors does not have http"
+    assert why_forbidden(order(), NodeLimits(executors=())) == "allow-executors does not have shell"
+    assert why_forbidden(order(), NodeLimits(executors=("shell",))) == ""
+    assert why_forbidden(request, NodeLimits(users=(), commands=())) == "", "these only concern commands"
+    assert why_forbidden(order(), NodeLimits()) == ""
+    docker = Dispatch("job", 1, 1, "n1", "docker", {"image": "busybox"})
     named = Mentions("allow-su … allow-executors … docker")
-    assert refusal(docker, Limits()) == refusal(docker, Limits(users=(), executors=("docker",))) == ""
-    assert refusal(docker, Limits(users=("*",))) == refusal(docker, Limits(commands=("docker *",))) == named
-    assert refusal(docker, Limits(executors=("shell",))) == "allow-executors does not have docker"
+    assert (
+        why_forbidden(docker, NodeLimits()) == why_forbidden(docker, NodeLimits(users=(), executors=("docker",))) == ""
+    )
+    assert (
+        why_forbidden(docker, NodeLimits(users=("*",)))
+        == why_forbidden(docker, NodeLimits(commands=("docker *",)))
+        == named
+    )
+    assert why_forbidden(docker, NodeLimits(executors=("shell",))) == "allow-executors does not have docker"
 
 
 @pytest.mark.parametrize("text", ["", "A=1 ", "it's"])
 def test_an_entry_names_a_program(text: str) -> None:
     with pytest.raises(ValueError, match=r"names no program|close the quote"):
-        parse_command(text)
+        parse_allowed_command(text)
 
 
 # ---- What the servers know.
 
 USERS = (None, (), (OWN.pw_name,), (OTHER.pw_name[0] + "*", "someone"))
 LIMITS = [
-    Limits(*settings, agent_user=OWN.pw_name)
+    NodeLimits(*settings, agent_user=OWN.pw_name)
     for settings in product(USERS, (None, (), ("shell",), ("http", "docker")), (None, (), ("echo *", "a | b")))
 ]
 
@@ -142,29 +148,29 @@ def test_the_servers_refuse_what_the_node_would() -> None:
     jobs = [("shell", command | user) for command, user in product(commands, users)]
     jobs += [("http", {"method": "GET", "url": "http://127.0.0.1:1/"}), ("docker", {"image": "busybox"})]
     for limits, (executor, config) in product(LIMITS, jobs):
-        assert limits.refusal(executor, config) == refusal(Order("job", 1, 1, "n1", executor, config), limits)
+        assert limits.refusal(executor, config) == why_forbidden(Dispatch("job", 1, 1, "n1", executor, config), limits)
 
 
 def test_the_servers_leave_to_the_node_what_only_it_can_tell() -> None:
-    limits = Limits(users=("backup",), commands=("/opt/backup job *",))
+    limits = NodeLimits(users=("backup",), commands=("/opt/backup job *",))
     assert not limits.refusal("shell", {"command": "/opt/backup job a", "su": "34"})
     assert not limits.refusal("shell", {"command": "/opt/backup job a"}), "the agent's user is unknown"
     assert not limits.refusal("shell", {"command": "/opt/backup", "su": "backup", "append_run": "true"})
     assert not limits.refusal("shell", {"command": "it's", "su": "backup"})
-    assert not Limits(users=()).refusal("shell", {"command": "true", "su": "backup"})
+    assert not NodeLimits(users=()).refusal("shell", {"command": "true", "su": "backup"})
 
 
 def test_a_list_that_is_too_long_to_announce_is_left_out_as_a_whole() -> None:
-    long = tuple(f"name-{number}" for number in range(MAX_ANNOUNCED // 8))
-    assert Limits(long[:1000], ("shell",)).announced() == Limits(long[:1000], ("shell",))
-    assert Limits(("a",), ("shell",), long).announced() == Limits(("a",), ("shell",))
-    assert Limits(long, ("shell",)).announced() == Limits(None, ("shell",))
+    long = tuple(f"name-{number}" for number in range(MAX_ANNOUNCED_BYTES // 8))
+    assert NodeLimits(long[:1000], ("shell",)).for_announcement() == NodeLimits(long[:1000], ("shell",))
+    assert NodeLimits(("a",), ("shell",), long).for_announcement() == NodeLimits(("a",), ("shell",))
+    assert NodeLimits(long, ("shell",)).for_announcement() == NodeLimits(None, ("shell",))
 
 
 def test_an_inventory_without_limits_allows_everything() -> None:
-    assert msgspec.json.decode(b'["inventory", "spool", []]', type=Inventory).limits == Limits()
+    assert msgspec.json.decode(b'["inventory", "spool", []]', type=Inventory).limits == NodeLimits()
 
 
 def test_no_server_takes_an_entry_that_it_cannot_read() -> None:
     with pytest.raises(msgspec.ValidationError, match="close the quote"):
-        msgspec.json.decode(b"""{"commands": ["it's"]}""", type=Limits)
+        msgspec.json.decode(b"""{"commands": ["it's"]}""", type=NodeLimits)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dkronpy.cluster.node.recent_deaths import RecentDeaths
+from dkronpy.cluster.node.recent_deaths import RecentRunnerDeaths
 from dkronpy.core.values.units import SECOND
 
 
 def test_a_death_is_a_warning_for_ten_minutes_and_three_are_a_fault():
     minute = 0
-    deaths = RecentDeaths(lambda: minute * 60 * SECOND)
+    deaths = RecentRunnerDeaths(lambda: minute * 60 * SECOND)
     seen = {}
     for minute in range(16):
         if minute in (1, 3, 5):

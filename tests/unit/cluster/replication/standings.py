@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.cluster.replication.files import Stage
-from dkronpy.cluster.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication.data_directory import StoreStage
+from dkronpy.cluster.replication.rules import EtcdState, PeerStatus
 
 WORKS = EtcdState("3.4.23", quorum=True)
 LEADS = EtcdState("3.4.23", quorum=True, leads=True)
@@ -11,16 +11,16 @@ VOTERS = ("s1", "s2", "s3")
 
 
 def new(name, **more):
-    return Standing(name, Stage.NEW, joins=True, **more)
+    return PeerStatus(name, StoreStage.NEW, joins=True, **more)
 
 
 def alone(name, **more):
-    return Standing(name, Stage.ALONE, **more)
+    return PeerStatus(name, StoreStage.ALONE, **more)
 
 
 def member(name, etcd=WORKS, **more):
     usual = {"cluster": "c", "era": "e", "etcd": etcd, "url": f"https://old{name[1]}", "voters": VOTERS}
-    return Standing(name, Stage.MEMBER, **usual | more)
+    return PeerStatus(name, StoreStage.MEMBER, **usual | more)
 
 
 def views(servers):

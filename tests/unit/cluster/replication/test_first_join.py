@@ -8,9 +8,9 @@ import pytest
 
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.replication import joining
-from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.cluster.replication.files import Stage
-from dkronpy.cluster.replication.rules import Standing
+from dkronpy.cluster.replication.data_directory import StoreStage
+from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.cluster.replication.rules import PeerStatus
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt,
 
     here = SimpleNamespace(
         settings=Settings.model_validate({"retry_join": [entry]}),
-        me=Standing("a", Stage.NEW, joins=True),
+        me=PeerStatus("a", StoreStage.NEW, joins=True),
         survey=SimpleNamespace(silent=[]),
         view=lambda: ClusterView(here.me),
         roll_call=roll_call,
@@ -36,5 +36,5 @@ async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt,
         pause=pause,
     )
     monkeypatch.setattr(joining, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    assert not await joining.find_seat(here, lambda: None if clock.now < attempt else "")
+    assert not await joining.join_existing_store(here, lambda: None if clock.now < attempt else "")
     assert clock.now == waited

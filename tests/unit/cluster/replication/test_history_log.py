@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.cluster.replication.history.log import KEPT, LogPlace, needless
+from dkronpy.cluster.replication.history.log import MAX_BYTES_FOR_ABSENT_SERVER, LogPosition, find_trim_position
 
 
-def place(number: int) -> LogPlace:
+def place(number: int) -> LogPosition:
     """Ten entries fit into what is kept for a server that is away."""
-    return LogPlace(number, number * (KEPT // 10))
+    return LogPosition(number, number * (MAX_BYTES_FOR_ABSENT_SERVER // 10))
 
 
 @pytest.mark.parametrize(
@@ -29,4 +29,4 @@ def place(number: int) -> LogPlace:
 )
 def test_needless(marks: dict[str, int], members: str, present: str, expected: int) -> None:
     places = {name: place(number) for name, number in marks.items()}
-    assert needless(place(100), place(50), places, set(members), set(present)) == place(expected)
+    assert find_trim_position(place(100), place(50), places, set(members), set(present)) == place(expected)

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from dkronpy.cluster.replication.etcd.certificates import MemberCertificates, fingerprint
+from dkronpy.cluster.replication.etcd.certificates import MemberCertificates, fingerprint_keys
 
 OLD, NEW = b"old", b"new"
 
 
 def test_only_a_removal_leaves_etcd_with_too_many_keys(tmp_path: Path) -> None:
-    files, started_with = MemberCertificates(tmp_path), fingerprint([OLD])
-    files.trust([OLD])
-    assert not files.may_trust_others([OLD], started_with)
-    assert not files.may_trust_others([NEW, OLD], started_with)
-    assert files.may_trust_others([NEW], started_with)
+    files, started_with = MemberCertificates(tmp_path), fingerprint_keys([OLD])
+    files.write_authorities([OLD])
+    assert not files.may_trust_other_keys([OLD], started_with)
+    assert not files.may_trust_other_keys([NEW, OLD], started_with)
+    assert files.may_trust_other_keys([NEW], started_with)
 
 
 def test_the_etcd_of_an_earlier_agent_must_have_the_same_keys(tmp_path: Path) -> None:
     files = MemberCertificates(tmp_path)
-    assert not files.may_trust_others([NEW], fingerprint([NEW]))
-    assert files.may_trust_others([NEW], fingerprint([NEW, OLD]))
+    assert not files.may_trust_other_keys([NEW], fingerprint_keys([NEW]))
+    assert files.may_trust_other_keys([NEW], fingerprint_keys([NEW, OLD]))

@@ -9,12 +9,18 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication.data_directory import (
+    DataDirectory,
+    EtcdMember,
+    Membership,
+    ReplicationError,
+    StoreStage,
+)
 from dkronpy.cluster.replication.etcd.local import LocalEtcd
-from dkronpy.cluster.replication.etcd.process import find_program, keep_program
-from dkronpy.cluster.replication.etcd.versions import RELEASES, oldest, why_unfit
-from dkronpy.cluster.replication.files import DataDirectory, Membership, ReplicationError, Seat, Stage
-from dkronpy.cluster.replication.rules import EtcdState, Standing
-from dkronpy.cluster.replication.upkeep import EtcdUpkeep
+from dkronpy.cluster.replication.etcd.process import copy_program, find_program
+from dkronpy.cluster.replication.etcd.versions import RELEASES_URL, oldest_version, why_incompatible
+from dkronpy.cluster.replication.maintenance import EtcdMaintenance
+from dkronpy.cluster.replication.rules import EtcdState, PeerStatus
 from tests.support.mentions import Mentions
 
 # ---- The rules.
@@ -34,7 +40,7 @@ from tests.support.mentions import Mentions
     ],
 )
 def test_steps_that_etcd_allows(cluster, program):
-    assert why_unfit(program, cluster) is None
+    assert why_incompatible(program, cluster) is None
 
 
 @pytest.mark.parametrize(
@@ -54,15 +60,15 @@ def test_steps_that_etcd_allows(cluster, program):
     ],
 )
 def test_other_steps_are_refused_with_the_next_one_to_take(cluster, program, rule, advised):
-    problem = why_unfit(program, cluster)
+    problem = why_incompatible(program, cluster)
     assert rule in problem
-    assert f"install the newest etcd {advised}, or unpack it from {RELEASES} and name it with --etcd" in problem
-    assert why_unfit(f"{advised}.99", cluster) is None
+    assert f"install the newest etcd {advised}, or unpack it from {RELEASES_URL} and name it with --etcd" in problem
+    assert why_incompatible(f"{advised}.99", cluster) is None
 
 
 def test_the_oldest_version_is_found_by_all_its_numbers():
-    assert oldest(["3.5.30", "", "3.5.9", "3.6.4"]) == "3.5.9"
-    assert oldest([]) == ""
+    assert oldest_version(["3.5.30", "", "3.5.9", "3.6.4"]) == "3.5.9"
+    assert oldest_version([]) == ""
 
 
 # ---- The choice between the installed program and the kept copy.
@@ -81,25 +87,25 @@ class Server:
     """A member whose data has last worked with the version `proven`."""
 
     def __init__(self, folder: Path, installed: str, proven: str, *, cluster: str = "", kept: bool = True) -> None:
-        seats = tuple(Seat(number, f"s{number}", f"https://s{number}") for number in (1, 2, 3))
-        self.membership = Membership(Stage.MEMBER, seat=1, seats=seats, version=cluster or proven, proven=proven)
+        seats = tuple(EtcdMember(number, f"s{number}", f"https://s{number}") for number in (1, 2, 3))
+        self.membership = Membership(StoreStage.MEMBER, seat=1, seats=seats, version=cluster or proven, proven=proven)
         self.installed, directory = folder / "installed", DataDirectory(folder)
         directory.etcd.mkdir()
         install(self.installed, installed)
         if kept:
-            install(directory.kept_etcd, proven)
+            install(directory.fallback_etcd_program, proven)
         settings = Settings(node_name="s1", bind_addr="127.0.0.1:8946", data_dir=folder, etcd=str(self.installed))
         self._ended = asyncio.Event()
         self.etcd = LocalEtcd(settings, directory, lambda: [b"key"], self._ended.set)
 
     async def choice(self) -> tuple[str, str]:
-        program, warning = await self.etcd.choose(self.membership)
+        program, warning = await self.etcd.select_program_with_warning(self.membership)
         return program.version, warning
 
     async def crash(self) -> str:
         """Start etcd, wait for its end, and return its version."""
         self._ended.clear()
-        await self.etcd.start(await self.etcd.program(self.membership), self.membership)
+        await self.etcd.start(await self.etcd.select_program(self.membership), self.membership)
         await self._ended.wait()
         return self.etcd.process.version
 
@@ -161,19 +167,19 @@ async def test_no_member_follows_to_a_new_version_while_one_is_absent(tmp_path, 
         settings=Settings(),
         etcd=server.etcd,
         membership=server.membership,
-        members=[Standing(name, Stage.MEMBER, etcd=EtcdState("3.5.30", quorum=True)) for name in working],
+        members=[PeerStatus(name, StoreStage.MEMBER, etcd=EtcdState("3.5.30", quorum=True)) for name in working],
         warn=lambda *_: None,
     )
-    assert await EtcdUpkeep(here, None, lambda: "")._is_restart_due() is due
+    assert await EtcdMaintenance(here, None, lambda: "")._is_restart_due() is due
 
 
 def test_the_copy_follows_the_version_and_replaces_a_damaged_one(tmp_path):
     program, copy = tmp_path / "installed", tmp_path / "bin" / "etcd"
     for version in ("3.5.16", "3.5.30"):
         install(program, version)
-        keep_program(str(program), copy)
+        copy_program(str(program), copy)
         assert find_program(str(copy)).version == version
     copy.write_bytes(b"\0")
-    keep_program(str(program), copy)
+    copy_program(str(program), copy)
     assert find_program(str(copy)).version == "3.5.30"
     assert [*copy.parent.iterdir()] == [copy]

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.cluster.rpc.tls import RpcTlsFiles, Tls, check
-from dkronpy.util.tls.pem import BadCertificate
+from dkronpy.cluster.rpc.tls import RpcTls, RpcTlsFiles, load_credentials
+from dkronpy.util.tls.pem import BadCertificateError
 from tests.support.certificates import HOUR, Authority
 from tests.support.mentions import Mentions
 
@@ -87,24 +87,26 @@ def folder(tmp_path: Path) -> Path:
     ],
 )
 def test_errors_name_the_unusable_file_and_the_fix(folder: Path, given: dict[str, str], message: str) -> None:
-    with pytest.raises(BadCertificate) as refused:
-        check(files(folder, **given))
+    with pytest.raises(BadCertificateError) as refused:
+        load_credentials(files(folder, **given))
     assert str(refused.value) == Mentions(message.replace("{}", str(folder)))
 
 
 def test_rejects_certificates_that_are_expired_or_not_yet_valid(folder: Path) -> None:
     yesterday, tomorrow = (f"{datetime.now(UTC) + days:%Y-%m-%d}" for days in (-DAY, DAY))
     for name, expected in (("old", f"expired on {yesterday}"), ("early", f"is not valid before {tomorrow}")):
-        with pytest.raises(BadCertificate, match=rf"rpc-cert-file .*/{name}\.pem: the certificate {expected} .* UTC"):
-            check(files(folder, certificate=f"{name}.pem", key=f"{name}.key"))
-    with pytest.raises(BadCertificate, match=rf"rpc-ca-file .*/gone\.pem: .* expired on {yesterday} .*: renew it"):
-        check(files(folder, certificate="orphan.pem", key="orphan.key", authority="gone.pem"))
+        with pytest.raises(
+            BadCertificateError, match=rf"rpc-cert-file .*/{name}\.pem: the certificate {expected} .* UTC"
+        ):
+            load_credentials(files(folder, certificate=f"{name}.pem", key=f"{name}.key"))
+    with pytest.raises(BadCertificateError, match=rf"rpc-ca-file .*/gone\.pem: .* expired on {yesterday} .*: renew it"):
+        load_credentials(files(folder, certificate="orphan.pem", key="orphan.key", authority="gone.pem"))
 
 
 def test_accepts_an_expired_authority_next_to_a_valid_one(folder: Path) -> None:
     both = (folder / "gone.pem").read_bytes() + (folder / "ca.pem").read_bytes()
     (folder / "authorities.pem").write_bytes(both)
-    found = check(files(folder, certificate="both.pem", key="both.key", authority="authorities.pem"))
+    found = load_credentials(files(folder, certificate="both.pem", key="both.key", authority="authorities.pem"))
     assert found.expiries[1].at - datetime.now(UTC) > 399 * DAY
 
 
@@ -117,7 +119,7 @@ def test_verification_does_not_depend_on_the_python_version(folder: Path, monkey
 
     create = ssl.create_default_context
     monkeypatch.setattr(ssl, "create_default_context", strict)
-    for context in (check(files(folder)).server, check(files(folder)).client):
+    for context in (load_credentials(files(folder)).server, load_credentials(files(folder)).client):
         assert not context.verify_flags & ssl.VERIFY_X509_STRICT
 
 
@@ -127,12 +129,12 @@ async def test_warns_daily_from_two_weeks_before_the_expiry(
     caplog.set_level(logging.INFO)
     later, monotonic = timedelta(), 0.0
     monkeypatch.setattr("time.monotonic", lambda: monotonic)
-    tls = Tls(files(folder), now=lambda: datetime.now(UTC) + later)
+    tls = RpcTls(files(folder), now=lambda: datetime.now(UTC) + later)
     told: list[tuple[int, str]] = []
     for hour in range(32 * 24):
         later, monotonic = hour * HOUR, hour * 3600.0
         caplog.clear()
-        tls.remind()
+        tls.log_problems()
         told += [(hour // 24, record.levelname) for record in caplog.records]
         assert bool(tls.warnings()) == (16 * 24 <= hour < 30 * 24)
         assert bool(tls.faults()) == (hour >= 30 * 24)

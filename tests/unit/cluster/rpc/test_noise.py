@@ -10,9 +10,16 @@ import msgspec
 import pytest
 from aiohttp import WSMessage, WSMsgType
 
-from dkronpy.cluster.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Secret, answer
+from dkronpy.cluster.rpc.channel import (
+    NONCE_BYTES,
+    ChannelError,
+    ClientHello,
+    HandshakeSecret,
+    RpcChannel,
+    server_handshake,
+)
 from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST
-from dkronpy.core.model.nodes.order import ToLeader, ToNode
+from dkronpy.core.model.nodes.messages import ToLeader, ToNode
 from tests.conftest import FULL
 
 FRAMES = 1_000_000 if FULL else 6_000
@@ -53,11 +60,11 @@ def damaged(rng: random.Random, sound: bytes) -> bytes:
 async def test_damaged_greetings_are_rejected(seed: int) -> None:
     rng = random.Random(seed)
     keys = [b"k" * 32]
-    sound = msgspec.msgpack.encode(Hello("work", 1, PROTOCOL_NEWEST, "s1", bytes(NONCE_BYTES), b""))
+    sound = msgspec.msgpack.encode(ClientHello("work", 1, PROTOCOL_NEWEST, "s1", bytes(NONCE_BYTES), b""))
     for _ in range(FRAMES // 4):
         socket: Any = OneFrame(damaged(rng, sound))
         with pytest.raises(ChannelError):
-            await answer(socket, "work", "n1", lambda: keys, ToNode)
+            await server_handshake(socket, "work", "n1", lambda: keys, ToNode)
 
 
 @pytest.mark.timeout(600)
@@ -68,11 +75,11 @@ async def test_damaged_frames_are_rejected(key: bytes | None) -> None:
     sound = b"\xdc\x00\x01" + msgspec.msgpack.encode(["inventory", "spool", []])
     heard = 0
     for _ in range(FRAMES // 4):
-        channel: Channel[Any] = Channel(
+        channel: RpcChannel[Any] = RpcChannel(
             OneFrame(damaged(rng, sound)),
             "s1",
             1,
-            Secret(key, b"greeting"),
+            HandshakeSecret(key, b"greeting"),
             "server",
             ToLeader,
         )

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from dkronpy.core.model.runs.common_cause import EXAMINED, common_cause
+from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_common_cause
 
 REFUSED = "ssh: connect to host db9 port 22: Connection refused\n"
 HINT = "\n\tIs the server running on that host and accepting TCP/IP connections?\n"
@@ -133,12 +133,12 @@ UNCLEAR = [
     'ERROR:  could not extend file "base/1/2": No space left on device',
     'rsync: [receiver] write failed on "/a": No space left on device (28)',
     "inotify_add_watch: No space left on device",
-    "WARNING: " + "." * EXAMINED + REFUSED,
+    "WARNING: " + "." * EXAMINED_TAIL_BYTES + REFUSED,
 ]
 
 
 def cause(output: str, node: str = "n1", *, remote: bool = False) -> str:
-    return common_cause(output.encode(), node, remote=remote)
+    return find_common_cause(output.encode(), node, remote=remote)
 
 
 @pytest.mark.parametrize("output", DB9)
@@ -181,8 +181,8 @@ def test_there_is_no_cause_in_doubt(output: str) -> None:
     "piece", [" ", "\n", "a.", ":", "connect to ", "Connecting to a (", '"http://a/', "\x1b[1;", "\tat \n", "\t.go:"]
 )
 def test_repetitive_output_takes_little_time(piece: str) -> None:
-    output = b"\xff" * 1_000_000 + f"\n{piece * ((EXAMINED - 10) // len(piece))}!".encode()
-    common_cause(output, "n1")
+    output = b"\xff" * 1_000_000 + f"\n{piece * ((EXAMINED_TAIL_BYTES - 10) // len(piece))}!".encode()
+    find_common_cause(output, "n1")
     began = time.process_time()
-    assert common_cause(output, "n1") == ""
+    assert find_common_cause(output, "n1") == ""
     assert time.process_time() - began < 0.1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
-from dkronpy.core.model.runs.explanation import why
+from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.missing_nodes import Blocker
 from tests.support.mentions import Mentions
 
@@ -27,20 +27,20 @@ from tests.support.mentions import Mentions
 def test_obstacles_in_words(
     state: State, reason: Reason, obstacle: Obstacle, error: str, words: str, without_obstacle: str
 ) -> None:
-    record = Blocker(reason, obstacle).record(Execution("job", 9), state)
+    record = Blocker(reason, obstacle).apply_to(Execution("job", 9), state)
     assert str(record.error) == Mentions(error)
-    assert str(why(record, "#{}".format)) == Mentions(words)
-    assert str(why(Execution("job", 9, state=state, reason=reason, error=record.error), "#{}".format)) == Mentions(
-        without_obstacle
-    )
+    assert str(explain_reason(record, "#{}".format)) == Mentions(words)
+    assert str(
+        explain_reason(Execution("job", 9, state=state, reason=reason, error=record.error), "#{}".format)
+    ) == Mentions(without_obstacle)
 
 
 def test_a_new_reason_replaces_the_obstacle() -> None:
-    waiting = Blocker(Reason.GROUP_FULL, Obstacle(ahead=7)).record(Execution("job", 9), State.QUEUED)
-    dropped = Blocker(Reason.DELETED).record(waiting, State.SKIPPED, finished=10)
+    waiting = Blocker(Reason.GROUP_FULL, Obstacle(ahead=7)).apply_to(Execution("job", 9), State.QUEUED)
+    dropped = Blocker(Reason.DELETED).apply_to(waiting, State.SKIPPED, finished=10)
     assert dropped.obstacle is None
-    assert "deleted" in why(dropped, "#{}".format)
+    assert "deleted" in explain_reason(dropped, "#{}".format)
 
 
 def test_a_reason_of_a_newer_release_is_shown_as_it_is() -> None:
-    assert why(Execution("job", 9, state=State.SKIPPED, reason="{new}")) == "{new}"
+    assert explain_reason(Execution("job", 9, state=State.SKIPPED, reason="{new}")) == "{new}"

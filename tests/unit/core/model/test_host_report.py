@@ -7,7 +7,7 @@ from itertools import permutations
 import msgspec
 import pytest
 
-from dkronpy.core.model.runs.external_runs import REPEATED, HostReport, Ping
+from dkronpy.core.model.runs.external_runs import PING_RETRY_WINDOW_NS, HostReport, RunPing
 from dkronpy.core.values.units import SECOND
 
 T = 1_795_000_000 * SECOND
@@ -19,21 +19,21 @@ END = HostReport(7, T, "db1", started=T, finished=T + 5, exit_code=3, error="ful
 def test_the_order_of_reports_does_not_matter(reports: tuple[HostReport, ...]) -> None:
     known = HostReport(7, T)  # output came first
     for report in reports:
-        known = known.joined(msgspec.structs.replace(report, group=0, at=T + 9))
+        known = known.merge(msgspec.structs.replace(report, group=0, at=T + 9))
     assert known == END
 
 
 def test_the_first_end_counts() -> None:
     again = msgspec.structs.replace(END, exit_code=0, finished=T + 50)
-    assert END.joined(again) == END
+    assert END.merge(again) == END
 
 
 def test_a_ping_begins_a_run_or_belongs_to_the_last_one() -> None:
-    start, end = Ping(T, "db1", start=True), Ping(T, "db1", end=True, exit_code=0)
+    start, end = RunPing(T, "db1", start=True), RunPing(T, "db1", end=True, exit_code=0)
     running = HostReport(7, T - SECOND, started=T - SECOND)
-    old = HostReport(7, T - 2 * REPEATED, started=T - 2 * REPEATED)
+    old = HostReport(7, T - 2 * PING_RETRY_WINDOW_NS, started=T - 2 * PING_RETRY_WINDOW_NS)
     ended = msgspec.structs.replace(running, finished=T - 1)
     alone = msgspec.structs.replace(ended, started=None)
-    begins = {"start": [start.begins(last) for last in (None, running, old, ended, alone)]}
-    begins["end"] = [end.begins(last) for last in (None, running, old, ended, alone)]
+    begins = {"start": [start.begins_new_run(last) for last in (None, running, old, ended, alone)]}
+    begins["end"] = [end.begins_new_run(last) for last in (None, running, old, ended, alone)]
     assert begins == {"start": [True, False, True, True, True], "end": [True, False, False, False, True]}

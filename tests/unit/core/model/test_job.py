@@ -11,22 +11,13 @@ from hypothesis import strategies as st
 
 from dkronpy.api.base.requests import decode
 from dkronpy.cli.base.yaml_output import to_yaml
-from dkronpy.core.model.job import (
-    Catchup,
-    CatchupPolicy,
-    Concurrency,
-    Job,
-    JobState,
-    JobStatus,
-    Retry,
-    RetryTarget,
-    parse_job,
-)
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget, parse_job
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.requests import parse_counters
-from dkronpy.core.values.environment import environment_text
+from dkronpy.core.values.environment import format_environment
 from dkronpy.core.values.fields import SpecError, check_name
 from dkronpy.core.values.units import SECOND
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 
 MINIMAL: dict[str, Any] = {
     "name": "a",
@@ -43,9 +34,9 @@ def test_a_minimal_job_has_the_defaults() -> None:
 
 
 def test_a_thousand_with_a_point_is_not_one() -> None:
-    assert parse_job({**MINIMAL, **parse_one("retention: {count: 1000.0}")}).retention.count == 1000
+    assert parse_job({**MINIMAL, **parse_single_document("retention: {count: 1000.0}")}).retention.count == 1000
     with pytest.raises(SpecError, match=r"retention.count: .*whole.*'1\.000'"):
-        parse_job({**MINIMAL, **parse_one("retention: {count: 1.000}")})
+        parse_job({**MINIMAL, **parse_single_document("retention: {count: 1.000}")})
 
 
 def test_a_job_with_all_fields() -> None:
@@ -63,7 +54,7 @@ def test_a_job_with_all_fields() -> None:
             "unknown": 5,
         }
     )
-    assert job.retry == Retry(1_500_000_000, 3.0, 3600 * SECOND, RetryTarget.ANY)
+    assert job.retry == RetryPolicy(1_500_000_000, 3.0, 3600 * SECOND, RetryTarget.ANY)
     assert job.catchup == Catchup(172_800 * SECOND, CatchupPolicy.LATEST)
     assert (job.concurrency, job.processors) == (Concurrency.FORBID, {"log": {"forward": "true"}})
     assert (job.starts_at, job.expires_at) == (1_796_079_600 * SECOND, 1_796_223_840 * SECOND)
@@ -72,7 +63,7 @@ def test_a_job_with_all_fields() -> None:
 def test_only_servers_set_read_only_fields() -> None:
     given = {**MINIMAL, "since": 5, "created": 5, "source": "/jobs", "removed_from": "/jobs"}
     assert parse_job(given) == parse_job(MINIMAL)
-    assert not {"since", "created", "source", "removed_from"} & set(parse_job(MINIMAL).document())
+    assert not {"since", "created", "source", "removed_from"} & set(parse_job(MINIMAL).to_document())
 
 
 @pytest.mark.parametrize("data", [None, 5, "x", [], [MINIMAL], True])
@@ -99,14 +90,18 @@ jobs = st.builds(
     metadata=maps,
     retries=st.integers(0, 100),
     retry=st.builds(
-        Retry, st.integers(0, 10**18 // 4), st.floats(1, 100), st.integers(0, 10**18 // 4), st.sampled_from(RetryTarget)
+        RetryPolicy,
+        st.integers(0, 10**18 // 4),
+        st.floats(1, 100),
+        st.integers(0, 10**18 // 4),
+        st.sampled_from(RetryTarget),
     ),
     parent_job=texts,
     processors=st.dictionaries(st.text(min_size=1, max_size=8), maps, max_size=2),
     concurrency=st.sampled_from(Concurrency),
     executor=st.just("shell"),
     executor_config=st.builds(
-        lambda config, env: {**config, "env": environment_text(env), "command": "date"},
+        lambda config, env: {**config, "env": format_environment(env), "command": "date"},
         st.dictionaries(st.sampled_from(["cwd", "note", "timeout"]), st.sampled_from(["", "90m", "1.50s", "0"])),
         st.dictionaries(st.sampled_from(["A", "B"]), texts.filter(lambda text: "\0" not in text)),
     ),
@@ -119,10 +114,10 @@ jobs = st.builds(
 
 @given(jobs)
 def test_a_job_reads_back_as_it_was_written(job: Job) -> None:
-    shown = job.document()
+    shown = job.to_document()
     assert parse_job(shown) == job
     assert parse_job(decode(msgspec.json.encode(shown))) == job
-    assert parse_job(parse_one(to_yaml(shown))) == job
+    assert parse_job(parse_single_document(to_yaml(shown))) == job
 
 
 @given(
@@ -130,11 +125,11 @@ def test_a_job_reads_back_as_it_was_written(job: Job) -> None:
         st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=10),
         lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=5), inner, max_size=3),
     ),
-    st.sampled_from(sorted(Job("a", 0).document())),
+    st.sampled_from(sorted(Job("a", 0).to_document())),
 )
 def test_any_value_is_accepted_or_rejected_with_its_field(value: Any, field: str) -> None:
     try:
-        parse_job({**MINIMAL, field: value}).document()
+        parse_job({**MINIMAL, field: value}).to_document()
     except SpecError as error:
         errors = error.errors
     else:

@@ -6,10 +6,19 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.auth.roles import BUILT_IN, EVERYTHING, READING, Access, Level, Role, env_refusals, refusals
+from dkronpy.core.model.auth.roles import (
+    BUILT_IN_ROLES,
+    FULL_ACCESS,
+    READ_ACCESS,
+    Access,
+    Role,
+    RoleLevel,
+    find_env_refusals,
+    find_refusals,
+)
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description
+from dkronpy.core.options.options import PluginDescription
 
 
 def made(name: str = "team-a-1", **fields: Any) -> Job:
@@ -22,11 +31,11 @@ def http(**config: str) -> Job:
 
 
 def editor(**fields: Any) -> Access:
-    return Access((Role("team-a", Level.EDITOR, **fields),))
+    return Access((Role("team-a", RoleLevel.EDITOR, **fields),))
 
 
 def fields(access: Access, new: Job, old: Job | None = None) -> list[str]:
-    return [field for field, _ in refusals(access, old, new)]
+    return [field for field, _ in find_refusals(access, old, new)]
 
 
 def test_a_role_covers_a_job_before_and_after() -> None:
@@ -40,8 +49,8 @@ def test_a_role_covers_a_job_before_and_after() -> None:
 
 def test_only_one_role_counts_for_a_job() -> None:
     """The limits of two roles don't add up."""
-    http_only = Role("a", Level.EDITOR, executors=("http",))
-    as_team = Role("b", Level.EDITOR, jobs=("team-a-*",), users=("team-a",))
+    http_only = Role("a", RoleLevel.EDITOR, executors=("http",))
+    as_team = Role("b", RoleLevel.EDITOR, jobs=("team-a-*",), users=("team-a",))
     both = Access((http_only, as_team))
     assert fields(both, made(config={"su": "team-a"})) == []
     assert fields(both, made(executor="http", config={"method": "GET", "url": "http://a.example"})) == []
@@ -55,9 +64,9 @@ def test_patterns_have_no_other_special_characters() -> None:
 
 
 def test_who_may_not_edit_writes_nothing() -> None:
-    for access in (READING, Access(()), Access((BUILT_IN["runner"],))):
+    for access in (READ_ACCESS, Access(()), Access((BUILT_IN_ROLES["runner"],))):
         assert fields(access, made()) == [""]
-    assert fields(EVERYTHING, made()) == fields(Access((BUILT_IN["editor"],)), made()) == []
+    assert fields(FULL_ACCESS, made()) == fields(Access((BUILT_IN_ROLES["editor"],)), made()) == []
 
 
 @pytest.mark.parametrize(
@@ -70,7 +79,7 @@ def test_who_may_not_edit_writes_nothing() -> None:
 )  # fmt: skip
 def test_jobs_run_as_allowed_users(su: str | None, allowed: bool) -> None:
     team = editor(users=("team-a", "web-*", "backup:disk"))
-    found = refusals(team, None, made(config={"su": su} if su else {}))
+    found = find_refusals(team, None, made(config={"su": su} if su else {}))
     assert [field for field, _ in found] == ([] if allowed else ["executor_config.su"])
     assert allowed or "team-a or web-* or backup:disk" in found[0][1]
 
@@ -135,7 +144,7 @@ def test_executors_and_nodes() -> None:
 
 
 def test_limits_on_users_shut_out_executors_that_run_as_the_agent() -> None:
-    executors.learn(Description("docker"))
+    executors.register_installed(PluginDescription("docker"))
     job = made(executor="docker", config={})
     assert fields(editor(), job) == fields(editor(users=("*",)), job) == []
     assert fields(editor(users=("team-a",)), job) == ["executor"]
@@ -146,10 +155,12 @@ def test_limits_on_users_shut_out_executors_that_run_as_the_agent() -> None:
 
 def test_only_those_who_may_write_a_job_set_other_variables_than_its_parameters() -> None:
     job = made(config={"su": "team-a"}, parameters=[{"name": "VERSION", "default": "1"}])
-    runner = Access((BUILT_IN["runner"],))
-    assert env_refusals(runner, job, {"VERSION": "2"}) == []
-    assert [field for field, _ in env_refusals(runner, job, {"VERSION": "2", "LD_PRELOAD": "x"})] == ["env.LD_PRELOAD"]
+    runner = Access((BUILT_IN_ROLES["runner"],))
+    assert find_env_refusals(runner, job, {"VERSION": "2"}) == []
+    assert [field for field, _ in find_env_refusals(runner, job, {"VERSION": "2", "LD_PRELOAD": "x"})] == [
+        "env.LD_PRELOAD"
+    ]
     team = editor(users=("team-a",))
-    assert env_refusals(team, job, {"LD_PRELOAD": "x"}) == []
-    assert env_refusals(team, made(config={"su": "root"}), {"LD_PRELOAD": "x"}), "an administrator wrote this job"
-    assert env_refusals(team, made(config={"su": "team-a", "run_dir": "true"}), {"PWD": "/root/x"})
+    assert find_env_refusals(team, job, {"LD_PRELOAD": "x"}) == []
+    assert find_env_refusals(team, made(config={"su": "root"}), {"LD_PRELOAD": "x"}), "an administrator wrote this job"
+    assert find_env_refusals(team, made(config={"su": "team-a", "run_dir": "true"}), {"PWD": "/root/x"})

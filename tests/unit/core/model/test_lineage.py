@@ -7,13 +7,13 @@ from itertools import pairwise
 
 import pytest
 
-from dkronpy.core.model.dependency import LoopError, ancestors, generations
+from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 
 
 def test_ancestors_come_nearest_first_and_once() -> None:
     graph = {"d": ["b", "c"], "b": ["a"], "c": ["a", "gone"], "a": []}
-    assert ancestors("d", lambda name: graph.get(name, [])) == ["b", "c", "a", "gone"]
-    assert ancestors("a", lambda name: graph.get(name, [])) == []
+    assert find_ancestors("d", lambda name: graph.get(name, [])) == ["b", "c", "a", "gone"]
+    assert find_ancestors("a", lambda name: graph.get(name, [])) == []
 
 
 @pytest.mark.parametrize(
@@ -25,18 +25,18 @@ def test_ancestors_come_nearest_first_and_once() -> None:
     ],
 )
 def test_a_loop_is_listed_from_parent_to_dependent(graph: dict[str, list[str]], path: str) -> None:
-    with pytest.raises(LoopError, match=f": {path}$"):
-        ancestors("a", lambda name: graph[name])
-    with pytest.raises(LoopError) as caught:
-        generations(graph)
+    with pytest.raises(DependencyLoopError, match=f": {path}$"):
+        find_ancestors("a", lambda name: graph[name])
+    with pytest.raises(DependencyLoopError) as caught:
+        topological_layers(graph)
     found = caught.value.path
     assert found[0] == found[-1]
     assert all(parent in graph[child] for parent, child in pairwise(found))
 
 
 def test_jobs_outside_a_loop_are_not_in_its_path() -> None:
-    with pytest.raises(LoopError) as caught:
-        generations({"top": [], "below": ["b"], "a": ["b", "top"], "b": ["a"]})
+    with pytest.raises(DependencyLoopError) as caught:
+        topological_layers({"top": [], "below": ["b"], "a": ["b", "top"], "b": ["a"]})
     assert set(caught.value.path) == {"a", "b"}
 
 
@@ -47,7 +47,7 @@ def test_sorts_jobs_after_their_parents(seed: int) -> None:
     graph = {name: rng.sample(names[:index], min(index, rng.randrange(4))) for index, name in enumerate(names)}
     graph["j0"] = ["elsewhere"]
     shuffled = dict(rng.sample(list(graph.items()), len(graph)))
-    order = generations(shuffled)
+    order = topological_layers(shuffled)
     place = {name: number for number, wave in enumerate(order) for name in wave}
     assert place.keys() == graph.keys()
     for name, parents in graph.items():

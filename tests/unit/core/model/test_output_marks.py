@@ -7,7 +7,7 @@ from bisect import bisect_right
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.runs.output_marks import MOST_MARKS, OutputMarks
+from dkronpy.core.model.runs.output_marks import MAX_OUTPUT_MARKS, OutputMarks
 
 START = 1_800_000_000
 
@@ -21,8 +21,8 @@ def test_every_line_is_within_a_step_of_its_mark(pieces: list[tuple[int, int]], 
         seconds += [now] * lines
     stored = OutputMarks.decode(marks.encode())
     assert stored.lines == len(seconds)
-    assert len(stored.marks) <= MOST_MARKS
-    assert stored.step == 1 or len(set(seconds)) > MOST_MARKS
+    assert len(stored.marks) <= MAX_OUTPUT_MARKS
+    assert stored.step == 1 or len(set(seconds)) > MAX_OUTPUT_MARKS
     assert all(seconds[line - 1] == second for line, second in stored.marks)
     for number, second in enumerate(seconds, 1):
         _, marked = stored.marks[bisect_right(stored.marks, number, key=lambda mark: mark[0]) - 1]

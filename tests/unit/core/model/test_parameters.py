@@ -9,7 +9,13 @@ from hypothesis import given as drawn
 from hypothesis import strategies as st
 
 from dkronpy.core.model.job import parse_job
-from dkronpy.core.model.parameter import Parameter, ParameterType, given, text_of, with_defaults
+from dkronpy.core.model.parameter import (
+    Parameter,
+    ParameterType,
+    build_trigger_env,
+    validate_parameter_value,
+    with_defaults,
+)
 from dkronpy.core.values.fields import SpecError
 from tests.support.mentions import Mentions
 
@@ -45,7 +51,7 @@ def test_declares_parameters_with_json_values_or_text() -> None:
         Parameter("D", ParameterType.BOOLEAN, "false"),
     )
     job = parse_job({**JOB, "parameters": [{"name": "B", "type": "integer", "default": 5}]})
-    assert parse_job(job.document()) == job
+    assert parse_job(job.to_document()) == job
 
 
 @pytest.mark.parametrize(
@@ -92,8 +98,12 @@ def test_checks_the_values_of_a_schedule() -> None:
 
 
 def test_accepts_the_values_of_a_trigger() -> None:
-    assert given(PARAMETERS, {"VERSION": "1.2", "N": 3}, {"X": "y"}) == {"VERSION": "1.2", "N": "3", "X": "y"}
-    assert given(PARAMETERS, {}, {"VERSION": "1.2", "STAGE": "live"}) == {"VERSION": "1.2", "STAGE": "live"}
+    assert build_trigger_env(PARAMETERS, {"VERSION": "1.2", "N": 3}, {"X": "y"}) == {
+        "VERSION": "1.2",
+        "N": "3",
+        "X": "y",
+    }
+    assert build_trigger_env(PARAMETERS, {}, {"VERSION": "1.2", "STAGE": "live"}) == {"VERSION": "1.2", "STAGE": "live"}
     assert with_defaults(PARAMETERS, {"VERSION": "1", "N": "7"}) == {"VERSION": "1", "N": "7", "STAGE": "test"}
     assert with_defaults((), {"A": "1"}) == {"A": "1"}
 
@@ -125,7 +135,7 @@ def test_accepts_the_values_of_a_trigger() -> None:
 )
 def test_rejects_invalid_values_of_a_trigger(values: Any, env: dict[str, str], errors: dict[str, str]) -> None:
     with pytest.raises(SpecError) as caught:
-        given(PARAMETERS, values, env)
+        build_trigger_env(PARAMETERS, values, env)
     assert [field for field, _ in caught.value.errors] == list(errors)
     for field, message in caught.value.errors:
         assert str(message) == Mentions(errors[field])
@@ -142,7 +152,7 @@ JSON = st.recursive(
 def test_any_value_is_rejected_or_survives_a_round_trip(type: ParameterType, value: Any) -> None:
     parameter = Parameter("A", type)
     try:
-        text = text_of(parameter, value)
+        text = validate_parameter_value(parameter, value)
     except ValueError:
         return
-    assert text_of(parameter, text) == text
+    assert validate_parameter_value(parameter, text) == text

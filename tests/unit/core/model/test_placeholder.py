@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.values.environment import as_env, environment_text, filled, parse_environment, secrets_in
+from dkronpy.core.values.environment import (
+    as_env,
+    fill_placeholders,
+    find_secret_names,
+    format_environment,
+    parse_environment,
+)
 
 
 @pytest.mark.parametrize(
@@ -18,18 +24,18 @@ from dkronpy.core.values.environment import as_env, environment_text, filled, pa
     ],
 )
 def test_an_environment_can_name_secrets(written: object) -> None:
-    env = parse_environment(environment_text(written))
+    env = parse_environment(format_environment(written))
     assert env == as_env(written) == {"A": "{{secret: db}}", "B": "x"}
 
 
 def test_other_objects_are_still_rejected() -> None:
     with pytest.raises(ValueError, match="A must be a string"):
-        environment_text({"A": {"secret": "db", "key": "x"}})
+        format_environment({"A": {"secret": "db", "key": "x"}})
 
 
 def test_a_placeholder_is_replaced_by_the_value_as_it_is() -> None:
     text = "u:{{secret: db}}@{{secret:host}} {{title}} {{ .Secret }} {{secret}}"
-    assert secrets_in(text) == ["db", "host"]
-    assert filled(text, {"db": r"\1{{secret: host}}", "host": "h"}) == (
+    assert find_secret_names(text) == ["db", "host"]
+    assert fill_placeholders(text, {"db": r"\1{{secret: host}}", "host": "h"}) == (
         r"u:\1{{secret: host}}@h {{title}} {{ .Secret }} {{secret}}"
     )

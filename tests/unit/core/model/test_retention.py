@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT, Kept, limits
-from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, JobRetention, retention_overrides
+from dkronpy.core.values.fields import SpecError, parse_document
 from tests.support.mentions import Mentions
 
 FIELDS = ("count", "age", "size", "failed_count", "failed_age", "output")
 
 
-def read(document: dict[str, Any]) -> Kept:
-    return validated(Kept, document)
+def read(document: dict[str, Any]) -> JobRetention:
+    return parse_document(JobRetention, document)
 
 
 @pytest.mark.parametrize(
@@ -29,21 +29,37 @@ def test_rejects_a_limit_of_0_and_suggests_none(field: str, zero: object) -> Non
 
 def test_none_overrides_the_servers_settings_and_is_shown_as_none() -> None:
     kept = read(dict.fromkeys(FIELDS, "none"))
-    assert limits(kept) == dict(
-        zip(FIELDS, (MOST_RUNS, NO_LIMIT, NO_LIMIT, MOST_RUNS, NO_LIMIT, NO_LIMIT), strict=True)
+    assert retention_overrides(kept) == dict(
+        zip(
+            FIELDS,
+            (
+                UNLIMITED_RUNS,
+                UNLIMITED_AGE_OR_SIZE,
+                UNLIMITED_AGE_OR_SIZE,
+                UNLIMITED_RUNS,
+                UNLIMITED_AGE_OR_SIZE,
+                UNLIMITED_AGE_OR_SIZE,
+            ),
+            strict=True,
+        )
     )
-    document = kept.document()
+    document = kept.to_document()
     assert [document[field] for field in ("age", "size", "failed_age", "output")] == ["none"] * 4
     assert read(document) == kept
 
 
 def test_missing_limits_come_from_the_settings() -> None:
     kept = read({"count": 5, "age": None, "size": "1MB"})
-    assert limits(kept) == {"count": 5, "size": 1 << 20}
-    assert kept.document() == dict.fromkeys(FIELDS) | {"count": 5, "size": "1MB"}
+    assert retention_overrides(kept) == {"count": 5, "size": 1 << 20}
+    assert kept.to_document() == dict.fromkeys(FIELDS) | {"count": 5, "size": "1MB"}
 
 
 def test_a_stored_0_from_an_older_version_means_no_limit() -> None:
-    stored = Kept(age=0, size=0, failed_count=0, failed_age=0)
-    assert limits(stored) == {"age": NO_LIMIT, "size": NO_LIMIT, "failed_count": MOST_RUNS, "failed_age": NO_LIMIT}
-    assert limits(read(stored.document())) == limits(stored)
+    stored = JobRetention(age=0, size=0, failed_count=0, failed_age=0)
+    assert retention_overrides(stored) == {
+        "age": UNLIMITED_AGE_OR_SIZE,
+        "size": UNLIMITED_AGE_OR_SIZE,
+        "failed_count": UNLIMITED_RUNS,
+        "failed_age": UNLIMITED_AGE_OR_SIZE,
+    }
+    assert retention_overrides(read(stored.to_document())) == retention_overrides(stored)

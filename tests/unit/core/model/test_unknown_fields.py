@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from dkronpy.api.base.shapes import JOB_FIELDS
+from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Job, parse_job
-from dkronpy.core.model.unknown_fields import MAX_FOUND, unknown_fields
+from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
 
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=8),
@@ -43,11 +43,11 @@ JSON = st.recursive(
     ],
 )
 def test_misspelt_fields_are_found_with_what_was_meant(data: object, path: str, meant: str):
-    assert (path, f"unknown field; did you mean {meant}?") in unknown_fields(Job, data)
+    assert (path, f"unknown field; did you mean {meant}?") in find_unknown_fields(Job, data)
 
 
 def test_a_line_that_is_indented_too_far():
-    (found,) = unknown_fields(Job, {"executor_config": {"command": "date", "retries": 3}})
+    (found,) = find_unknown_fields(Job, {"executor_config": {"command": "date", "retries": 3}})
     assert found[0] == "executor_config.retries"
     assert "top level" in found[1]
 
@@ -60,21 +60,21 @@ def test_a_line_that_is_indented_too_far():
     ],
 )
 def test_a_switch_that_means_the_opposite(data: object, field: str, ours: str):
-    assert unknown_fields(Job, data) == [(field, f"unknown field; write {ours} with the opposite value")]
+    assert find_unknown_fields(Job, data) == [(field, f"unknown field; write {ours} with the opposite value")]
 
 
 def test_an_unknown_field_that_resembles_none():
-    assert unknown_fields(Calendar, {"days": [], "qqq": 1}) == [("qqq", "unknown field")]
+    assert find_unknown_fields(Calendar, {"days": [], "qqq": 1}) == [("qqq", "unknown field")]
 
 
 def test_an_option_of_another_executor():
-    ((field, message),) = unknown_fields(Job, {"executor": "http", "executor_config": {"cwd": "/"}})
+    ((field, message),) = find_unknown_fields(Job, {"executor": "http", "executor_config": {"cwd": "/"}})
     assert field == "executor_config.cwd"
     assert "shell" in message
 
 
 def test_the_options_of_an_unknown_executor_are_not_known_either():
-    assert unknown_fields(Job, {"executor": "shel", "executor_config": {"any": "1"}}) == []
+    assert find_unknown_fields(Job, {"executor": "shel", "executor_config": {"any": "1"}}) == []
 
 
 def test_what_the_api_returns_passes():
@@ -92,22 +92,22 @@ def test_what_the_api_returns_passes():
             "executor_config": {"command": "date", "timeout": "5s"},
         }
     )
-    shown = dict.fromkeys(JOB_FIELDS) | job.document()
-    assert unknown_fields(Job, shown, JOB_FIELDS) == []
-    assert {path for path, _ in unknown_fields(Job, shown)} >= {"id", "next", "running"}
+    shown = dict.fromkeys(JOB_FIELDS) | job.to_document()
+    assert find_unknown_fields(Job, shown, JOB_FIELDS) == []
+    assert {path for path, _ in find_unknown_fields(Job, shown)} >= {"id", "next", "running"}
     misspelt = shown | {"retry": {"intial": "5m"}, "job_id": 1}
-    assert [path for path, _ in unknown_fields(Job, misspelt, JOB_FIELDS)] == ["job_id", "retry.intial"]
+    assert [path for path, _ in find_unknown_fields(Job, misspelt, JOB_FIELDS)] == ["job_id", "retry.intial"]
 
 
 def test_jobs_that_run_elsewhere_may_have_any_config():
-    assert unknown_fields(Job, {"executor": "external", "executor_config": {"any": "1"}}) == []
+    assert find_unknown_fields(Job, {"executor": "external", "executor_config": {"any": "1"}}) == []
 
 
 def test_the_number_of_problems_is_limited():
-    assert len(unknown_fields(Job, dict.fromkeys(map(str, range(10_000))))) == MAX_FOUND
+    assert len(find_unknown_fields(Job, dict.fromkeys(map(str, range(10_000))))) == MAX_REPORTED_FIELDS
 
 
 @seed(1)
 @given(st.dictionaries(st.sampled_from([*JOB_FIELDS, "x"]), JSON, max_size=4) | JSON)
 def test_any_input_gives_a_list(data: object):
-    assert all(path and message for path, message in unknown_fields(Job, data))
+    assert all(path and message for path, message in find_unknown_fields(Job, data))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.jobs.validation import checked_job, warnings_of
+from dkronpy.api.jobs.validation import find_warnings, validate_job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import Context, found
-from dkronpy.executors.docker.options import container
-from dkronpy.executors.ecs.task import run_request
-from dkronpy.executors.kubernetes.following import from_image
+from dkronpy.executors.docker.options import build_container_config
+from dkronpy.executors.ecs.task import build_run_request
+from dkronpy.executors.kubernetes.monitor import build_image_template
 from tests.support.mentions import Mentions
 
 found.installed()
@@ -21,19 +21,21 @@ COMMAND = {"docker": "command", "kubernetes": "command", "ecs": "overrides"}
 def job(executor, command, checks=(), **options):
     config = {**LEAST[executor], COMMAND[executor]: command, **options}
     data = {"name": "a", "schedule": "@daily", "executor": executor, "executor_config": config}
-    return checked_job(data, now=0, **dict(checks))
+    return validate_job(data, now=0, **dict(checks))
 
 
 def argv(executor, command, entrypoint=(), **options):
     """Return the words that the executor asks for."""
     read, _ = found.read(executor, found.find(executor), job(executor, command, **options).executor_config)
     if executor == "docker":
-        asked = container(read, {}, {})
+        asked = build_container_config(read, {}, {})
         return [*asked["Entrypoint"], *asked["Cmd"]]
     if executor == "kubernetes":
-        return [word.replace("$$", "$") for word in from_image(read).pod["containers"][0]["command"]]
+        return [word.replace("$$", "$") for word in build_image_template(read).pod["containers"][0]["command"]]
     definition = {"taskDefinitionArn": "arn", "containerDefinitions": [{"name": "main", "entryPoint": [*entrypoint]}]}
-    return run_request(read, Context("a", "1", "n", {}), definition)["overrides"]["containerOverrides"][0]["command"]
+    return build_run_request(read, Context("a", "1", "n", {}), definition)["overrides"]["containerOverrides"][0][
+        "command"
+    ]
 
 
 @pytest.mark.parametrize("executor", LEAST)
@@ -53,7 +55,7 @@ def argv(executor, command, entrypoint=(), **options):
     ],
 )
 def test_warns_of_what_needs_a_shell(executor, command, syntax):
-    warnings = warnings_of(job(executor, command))
+    warnings = find_warnings(job(executor, command))
     assert [field for field, _ in warnings] == [f"executor_config.{COMMAND[executor]}"] * bool(syntax)
     for _, message in warnings:
         assert str(message) == Mentions(f"contains {syntax}, which … executor_config.shell")
@@ -63,14 +65,14 @@ def test_warns_of_what_needs_a_shell(executor, command, syntax):
 @pytest.mark.parametrize("script", ["echo a, b > /out/a && echo $(date)", "[ -f a ] || exit 1", "date # it's\nid"])
 def test_a_shell_gets_the_text_as_it_is(executor, script):
     assert argv(executor, script, shell=True) == argv(executor, [script], shell=True) == ["/bin/sh", "-c", script]
-    assert warnings_of(job(executor, script, shell=True)) == []
+    assert find_warnings(job(executor, script, shell=True)) == []
 
 
 @pytest.mark.parametrize("executor", LEAST)
 def test_a_list_has_the_words_themselves_for_a_shell_too(executor):
     words = ["echo", "a b", "&&", "date"]
     assert argv(executor, words, shell=True)[2] == "echo 'a b' '&&' date"
-    ((_, message),) = warnings_of(job(executor, words, shell=True))
+    ((_, message),) = find_warnings(job(executor, words, shell=True))
     assert "one text" in message
 
 
@@ -80,7 +82,7 @@ def test_a_task_whose_entrypoint_is_a_shell_gets_no_second_one():
 
 
 def test_an_entrypoint_has_no_shell():
-    ((field, message),) = warnings_of(job("docker", "", entrypoint="prepare && report"))
+    ((field, message),) = find_warnings(job("docker", "", entrypoint="prepare && report"))
     assert field == "executor_config.entrypoint"
     assert "write it as command" in message
     with pytest.raises(SpecError, match=r"entrypoint: .*shell"):

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.options import executors
-from dkronpy.core.options.executors import check, parse
+from dkronpy.core.options.executors import check_executor_config, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
-from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import ShellConfig
 from tests.support.mentions import Mentions
 
@@ -23,13 +23,13 @@ def only_built_in(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def shell(**config: str) -> ShellConfig:
-    parsed = parse("shell", {"command": "true"} | config)
+    parsed = parse_executor_config("shell", {"command": "true"} | config)
     assert isinstance(parsed, ShellConfig)
     return parsed
 
 
 def http(**config: str) -> HttpConfig:
-    parsed = parse("http", {"method": "GET", "url": "http://localhost/"} | config)
+    parsed = parse_executor_config("http", {"method": "GET", "url": "http://localhost/"} | config)
     assert isinstance(parsed, HttpConfig)
     return parsed
 
@@ -125,15 +125,15 @@ def test_defaults_of_http():
         headers=(),
         body="",
         timeout=30 * 10**9,
-        codes=(),
-        pattern=None,
+        success_codes=(),
+        body_pattern=None,
         debug=False,
         verify=True,
         certificate="",
         key="",
         authorities="",
         authorities_pem="",
-        direct=False,
+        bypass_proxy=False,
     )
 
 
@@ -148,9 +148,9 @@ def test_other_keys_of_http():
     )
     assert parsed.method == "POST"
     assert parsed.headers == (("Authorization", "Basic a:b"), ("X-Empty", ""))
-    assert (parsed.timeout, parsed.codes, parsed.verify) == (5 * 10**9, (200, 201), False)
-    assert parsed.pattern is not None
-    assert parsed.pattern.search("ook")
+    assert (parsed.timeout, parsed.success_codes, parsed.verify) == (5 * 10**9, (200, 201), False)
+    assert parsed.body_pattern is not None
+    assert parsed.body_pattern.search("ook")
     assert http(timeout="1m").timeout == 60 * 10**9
 
 
@@ -204,30 +204,30 @@ def test_invalid_configurations_are_rejected(executor: str, config: dict[str, st
     base = {"shell": {"command": "true"}, "http": {"method": "GET", "url": "http://a/"}}.get(executor, {})
     if executor == "shell" and not config:
         base = {}
-    problems = check(executor, base | config)
+    problems = check_executor_config(executor, base | config)
     assert [problem[0] for problem in problems] == [field]
     assert str(problems[0][1]) == Mentions(words)
-    with pytest.raises(ConfigError, match=field):
-        parse(executor, base | config)
+    with pytest.raises(ExecutorConfigError, match=field):
+        parse_executor_config(executor, base | config)
 
 
 def test_an_unknown_executor_is_rejected():
-    ((field, message),) = check("dokcer", {})
+    ((field, message),) = check_executor_config("dokcer", {})
     assert field == "executor"
     assert str(message) == Mentions("'dokcer' … http, shell, external … install")
 
 
 def test_all_problems_are_reported_at_once():
-    problems = check("shell", {"command": "", "timeout": "x", "mem_limit": "y"})
+    problems = check_executor_config("shell", {"command": "", "timeout": "x", "mem_limit": "y"})
     assert [field.rpartition(".")[2] for field, _ in problems] == ["command", "timeout", "mem_limit"]
 
 
 def test_unknown_keys_are_ignored():
-    assert check("shell", {"command": "true", "colour": "red"}) == []
+    assert check_executor_config("shell", {"command": "true", "colour": "red"}) == []
 
 
 def test_a_pattern_with_a_future_warning_is_accepted():
-    assert check("http", {"method": "GET", "url": "http://a/", "expectBody": "[[a]"}) == []
+    assert check_executor_config("http", {"method": "GET", "url": "http://a/", "expectBody": "[[a]"}) == []
 
 
 @given(st.sampled_from(["shell", "http"]), st.dictionaries(st.text(max_size=4), st.text()), st.data())
@@ -236,6 +236,6 @@ def test_any_configuration_is_accepted_or_rejected(executor: str, config: dict[s
     for key in keys:
         if data.draw(st.booleans()):
             config[key] = data.draw(st.text())
-    for field, message in check(executor, config):
+    for field, message in check_executor_config(executor, config):
         assert field.startswith("executor_config.")
         assert message

@@ -9,11 +9,11 @@ import pytest
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import ScheduleEntry, parse_job
 from dkronpy.core.values.fields import SpecError
-from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.documents import parse_single_document
 
 
 def job(text: str, executor: str = "shell") -> Any:
-    return parse_job({"name": "a", "schedule": "@daily", "executor": executor, **parse_one(text)})
+    return parse_job({"name": "a", "schedule": "@daily", "executor": executor, **parse_single_document(text)})
 
 
 @pytest.mark.parametrize(

@@ -4,32 +4,42 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.options.processors import Elasticsearch, Email, Files, Fluent, Log, Slack, Syslog, check, read
+from dkronpy.core.options.processors import (
+    ElasticsearchProcessorConfig,
+    EmailProcessorConfig,
+    FilesProcessorConfig,
+    FluentProcessorConfig,
+    LogProcessorConfig,
+    SlackProcessorConfig,
+    SyslogProcessorConfig,
+    check_processors,
+    parse_processor,
+)
 from tests.support.mentions import Mentions
 
 
 @pytest.mark.parametrize(
     ("name", "options", "processor"),
     [
-        ("log", {}, Log(forward=False)),
-        ("log", {"forward": "true", "reporting_node": "n1"}, Log(forward=True)),
-        ("files", {}, Files(False, "/var/log/dkron")),
-        ("files", {"log_dir": "/srv/logs", "forward": "1"}, Files(True, "/srv/logs")),
-        ("syslog", {}, Syslog(False, "")),
-        ("syslog", {"address": "udp://logs:514"}, Syslog(False, "udp://logs:514")),
-        ("fluent", {"forward": "false"}, Fluent(False)),
-        ("elasticsearch", {}, Elasticsearch(False, "", ("http://localhost:9200",), "dkron_logs")),
+        ("log", {}, LogProcessorConfig(forward=False)),
+        ("log", {"forward": "true", "reporting_node": "n1"}, LogProcessorConfig(forward=True)),
+        ("files", {}, FilesProcessorConfig(False, "/var/log/dkron")),
+        ("files", {"log_dir": "/srv/logs", "forward": "1"}, FilesProcessorConfig(True, "/srv/logs")),
+        ("syslog", {}, SyslogProcessorConfig(False, "")),
+        ("syslog", {"address": "udp://logs:514"}, SyslogProcessorConfig(False, "udp://logs:514")),
+        ("fluent", {"forward": "false"}, FluentProcessorConfig(False)),
+        ("elasticsearch", {}, ElasticsearchProcessorConfig(False, "", ("http://localhost:9200",), "dkron_logs")),
         (
             "elasticsearch",
             {"url": "http://a:9200/, https://b:9200", "index": "jobs-1"},
-            Elasticsearch(False, "", ("http://a:9200", "https://b:9200"), "jobs-1"),
+            ElasticsearchProcessorConfig(False, "", ("http://a:9200", "https://b:9200"), "jobs-1"),
         ),
-        ("email", {"emails": "a@x.org, b@x.org"}, Email("", ("a@x.org", "b@x.org"), False)),
-        ("slack", {"team": "t", "channel": "#ops", "onSuccess": "true"}, Slack("t", "#ops", True)),
+        ("email", {"emails": "a@x.org, b@x.org"}, EmailProcessorConfig("", ("a@x.org", "b@x.org"), False)),
+        ("slack", {"team": "t", "channel": "#ops", "onSuccess": "true"}, SlackProcessorConfig("t", "#ops", True)),
     ],
 )
 def test_reads_options(name: str, options: dict[str, str], processor: object) -> None:
-    assert read(name, options) == (processor, [])
+    assert parse_processor(name, options) == (processor, [])
 
 
 @pytest.mark.parametrize(
@@ -48,7 +58,7 @@ def test_reads_options(name: str, options: dict[str, str], processor: object) ->
     ],
 )
 def test_names_the_fix(name: str, options: dict[str, str], field: str, says: str) -> None:
-    processor, problems = read(name, options)
+    processor, problems = parse_processor(name, options)
     assert processor is None
     ((found, message),) = problems
     assert found == field
@@ -56,12 +66,12 @@ def test_names_the_fix(name: str, options: dict[str, str], field: str, says: str
 
 
 def test_an_unknown_option_is_a_problem_but_the_processor_works() -> None:
-    processor, problems = read("files", {"log-dir": "/srv", "forward": "true"})
-    assert processor == Files(True, "/var/log/dkron")
+    processor, problems = parse_processor("files", {"log-dir": "/srv", "forward": "true"})
+    assert processor == FilesProcessorConfig(True, "/var/log/dkron")
     assert [field for field, _ in problems] == ["processors.files.log-dir"]
     assert str(problems[0][1]) == Mentions("unknown … forward, log_dir")
 
 
 def test_reports_the_problems_of_all_processors() -> None:
-    found = check({"kafka": {}, "log": {}, "slack": {"x": "y"}})
+    found = check_processors({"kafka": {}, "log": {}, "slack": {"x": "y"}})
     assert [field for field, _ in found] == ["processors.kafka", "processors.slack.team", "processors.slack.x"]

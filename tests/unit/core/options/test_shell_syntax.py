@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.options.shell import shell_syntax
+from dkronpy.core.options.shell import find_shell_syntax
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ from dkronpy.core.options.shell import shell_syntax
     ],
 )
 def test_finds_what_needs_a_shell(command: str, found: list[str]) -> None:
-    assert list(shell_syntax(command)) == found
+    assert list(find_shell_syntax(command)) == found
 
 
 @pytest.mark.parametrize(
@@ -58,11 +58,11 @@ def test_finds_what_needs_a_shell(command: str, found: list[str]) -> None:
     ],
 )
 def test_accepts_what_a_program_gets_as_it_is(command: str) -> None:
-    assert not shell_syntax(command)
+    assert not find_shell_syntax(command)
 
 
 @settings(max_examples=50)
 @given(st.text(alphabet="ab \n'\"\\|&;$*~`#<>-", max_size=30))
 def test_quoted_text_needs_no_shell(text: str) -> None:
-    shell_syntax(text)
-    assert not shell_syntax("echo '" + text.replace("'", "") + "'")
+    find_shell_syntax(text)
+    assert not find_shell_syntax("echo '" + text.replace("'", "") + "'")

@@ -4,11 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.planner.timing.backlog import MAX_WALK, SINGLE, Span, decide, edit_in_force, is_decided
+from dkronpy.core.planner.timing.backlog import (
+    INDIVIDUAL_MISSED_RECORDS,
+    MAX_COUNTED_FIRES,
+    BacklogSpan,
+    decide_span,
+    edit_in_force,
+    is_decided,
+)
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compiled, last_fire
+from dkronpy.core.planner.timing.fires import compile_schedule, last_fire
 from dkronpy.core.values.units import SECOND
 
 OLD = Edit(5 * SECOND, "old", Job("a", 5 * SECOND, schedule="@every 10s"))
@@ -39,7 +47,7 @@ def test_the_edit_in_force_in_a_minute() -> None:
 
 def test_the_last_fire_before_a_time() -> None:
     nightly = Job("a", schedule="0 30 2 * * *", timezone="UTC")
-    schedule = compiled(nightly)
+    schedule = compile_schedule(nightly)
     day, due = 86_400 * SECOND, 9000 * SECOND
     assert last_fire(nightly, schedule, 0, 400 * day) == 399 * day + due
     assert last_fire(nightly, schedule, 0, due + 1) == due
@@ -65,7 +73,7 @@ def test_decided_fires(cursor: Cursor, state: JobState, decided: bool) -> None:
 def test_a_step_counts_few_fires_one_by_one() -> None:
     job = Job("report", schedule="RRULE:FREQ=SECONDLY;INTERVAL=5", created=1)
     now, calls = 10**9 * SECOND, 0
-    schedule = compiled(job)
+    schedule = compile_schedule(job)
 
     class Counting:
         arithmetic, grace = False, None
@@ -76,9 +84,9 @@ def test_a_step_counts_few_fires_one_by_one() -> None:
             return schedule.next(after)
 
     def counts(fires: int) -> list[int]:
-        span = Span(job, Counting(), now - fires * 5 * SECOND, now)
-        return [decision.count for decision in decide(span, now, None, Exclusions(), 20)[0]]
+        span = BacklogSpan(job, Counting(), now - fires * 5 * SECOND, now)
+        return [decision.count for decision in decide_span(span, now, None, Exclusions(), 20)[0]]
 
-    assert counts(10_000) == [MAX_WALK - SINGLE]
+    assert counts(10_000) == [MAX_COUNTED_FIRES - INDIVIDUAL_MISSED_RECORDS]
     assert counts(900) == [1] * 20
-    assert calls < MAX_WALK + 1000
+    assert calls < MAX_COUNTED_FIRES + 1000

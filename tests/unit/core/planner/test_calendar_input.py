@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.calendar import Calendar
-from dkronpy.core.planner.timing.calendars import MAX_TEXT, coverage, prepared
+from dkronpy.core.planner.timing.calendars import MAX_STORED_ICALENDAR_BYTES, prepare_calendar, summarize_events
 from dkronpy.core.planner.timing.exclusions import calendar_spans
 from dkronpy.core.schedule import ScheduleError
 
@@ -28,25 +28,25 @@ def events(count: int, *lines: str, text: str = "x") -> Calendar:
 
 def test_texts_of_usual_size_are_stored_as_they_are() -> None:
     calendar = events(350, text="ä" * 50)
-    assert 60_000 < len(calendar.icalendar.encode()) < MAX_TEXT
-    assert prepared(calendar, NOW) == calendar
+    assert 60_000 < len(calendar.icalendar.encode()) < MAX_STORED_ICALENDAR_BYTES
+    assert prepare_calendar(calendar, NOW) == calendar
 
 
 def test_long_texts_keep_only_the_times_of_events() -> None:
     calendar = events(800, text="A long description. " * 50)
-    stored = prepared(calendar, NOW)
-    assert len(msgspec.json.encode(stored)) < MAX_TEXT < len(calendar.icalendar) < 1_000_000
+    stored = prepare_calendar(calendar, NOW)
+    assert len(msgspec.json.encode(stored)) < MAX_STORED_ICALENDAR_BYTES < len(calendar.icalendar) < 1_000_000
     assert calendar_spans(stored, "") == calendar_spans(calendar, "")
-    assert prepared(stored, NOW) == stored
+    assert prepare_calendar(stored, NOW) == stored
     assert "SUMMARY:Day 799\n" in stored.icalendar
 
 
 def test_rejects_what_stores_can_not_hold() -> None:
     with pytest.raises(ScheduleError, match=r"\d+ kB.* 95 kB"):
-        prepared(events(2000), NOW)
+        prepare_calendar(events(2000), NOW)
     days = tuple(f"{1970 + day % 290}-01-01..{1970 + day % 290}-12-31" for day in range(1000))
     with pytest.raises(ScheduleError, match="larger than 190 kB"):
-        prepared(Calendar(days=days, description="x" * 170_000), NOW)
+        prepare_calendar(Calendar(days=days, description="x" * 170_000), NOW)
 
 
 def test_says_which_events_come_next() -> None:
@@ -55,7 +55,7 @@ def test_says_which_events_come_next() -> None:
         "BEGIN:VEVENT\nDTSTART:20261224T120000Z\nDURATION:PT2H\nSUMMARY:Party\\, big\nEND:VEVENT\n"
         "BEGIN:VEVENT\nDTSTART;VALUE=DATE:20261201\nSUMMARY:Over\nEND:VEVENT\n"
     )
-    found, warnings = coverage(Calendar(icalendar=lines, timezone="Europe/Berlin"), NOW)
+    found, warnings = summarize_events(Calendar(icalendar=lines, timezone="Europe/Berlin"), NOW)
     assert found == {
         "count": 3,
         "next": [
@@ -83,5 +83,5 @@ def test_says_which_events_come_next() -> None:
 )
 def test_warns_if_events_exclude_less_than_expected(lines: str, warning: str | None) -> None:
     text = "\n".join(["BEGIN:VEVENT", *lines.split(" "), "END:VEVENT"])
-    _, warnings = coverage(Calendar(icalendar=text, timezone="UTC"), NOW)
+    _, warnings = summarize_events(Calendar(icalendar=text, timezone="UTC"), NOW)
     assert [warning in each for each in warnings] == [True] if warning else warnings == []

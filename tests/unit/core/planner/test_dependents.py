@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.planner.dependents import MAX_MET, join
+from dkronpy.core.planner.dependents import MAX_WAITING_RUNS_PER_PARENT, match_parent_runs
 
 AB = Dependency((Parent("a"), Parent("b")), window=10)
 
@@ -14,7 +14,7 @@ def feed(dependency: Dependency, *runs: tuple[str, int]) -> tuple[list[list[tupl
     met: tuple[ParentRun, ...] = ()
     started: list[list[tuple[str, int]]] = []
     for group, (name, at) in enumerate(runs):
-        met, found = join(dependency, met, ParentRun(name, group, at))
+        met, found = match_parent_runs(dependency, met, ParentRun(name, group, at))
         if found:
             started.append([(run.job, run.at) for run in found])
     return started, [(run.job, run.at) for run in met]
@@ -48,10 +48,10 @@ def test_three_parents() -> None:
 
 
 def test_runs_of_former_parents_are_dropped() -> None:
-    met, started = join(AB, [ParentRun("z", 1, 1)], ParentRun("a", 2, 2))
+    met, started = match_parent_runs(AB, [ParentRun("z", 1, 1)], ParentRun("a", 2, 2))
     assert (met, started) == ((ParentRun("a", 2, 2),), ())
 
 
 def test_the_number_of_waiting_runs_is_limited() -> None:
-    _, waiting = feed(AB, *(("a", at) for at in range(MAX_MET + 5)))
-    assert [at for _, at in waiting] == list(range(5, MAX_MET + 5))
+    _, waiting = feed(AB, *(("a", at) for at in range(MAX_WAITING_RUNS_PER_PARENT + 5)))
+    assert [at for _, at in waiting] == list(range(5, MAX_WAITING_RUNS_PER_PARENT + 5))

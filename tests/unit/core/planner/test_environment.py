@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.job import Hash, Job, JobState
-from dkronpy.core.model.nodes.order import Ended
-from dkronpy.core.model.runs.execution import Execution, Origin, State, Trigger
-from dkronpy.core.planner.counters import counted, uncounted
-from dkronpy.core.planner.placement.targeting import automatic
-from dkronpy.core.planner.results import MAX_RETURNED, finished
+from dkronpy.core.model.job import HashMethod, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import Execution, State, Trigger, TriggerOrigin
+from dkronpy.core.planner.counters import count_execution, reset_counters
+from dkronpy.core.planner.placement.targeting import build_automatic_env
+from dkronpy.core.planner.results import MAX_RETURN_DATA_CHARS, with_result
 from dkronpy.core.planner.run import Run
 from tests.support.mentions import Mentions
 
@@ -24,7 +25,7 @@ def ended(number: int, state: State, at: int, *, code: int | None = 0, started: 
 
 def test_a_first_run():
     execution = Execution("a", 5, 2, "n1", fire=5 * SECOND + SECOND // 2, trigger=Trigger.MANUAL)
-    assert automatic(Job("a", 0), execution, None, 7) == {
+    assert build_automatic_env(Job("a", 0), execution, None, 7) == {
         "DKRON_JOB_NAME": "a",
         "DKRON_EXECUTION_ID": "5-2-n1",
         "DKRON_FIRE_TIME": "1970-01-01T00:00:05.5Z",
@@ -36,16 +37,16 @@ def test_a_first_run():
         "SCHEDULE_TIME": "5.5",
         "TRIGGER_TYPE": "manual",
     }
-    origin = Origin("kim", 5, "night\0ly", "by hand\0", '{"a": 1}')
-    env = automatic(Job("a", 0), Execution("a", 5, 1, "n1", trigger=Trigger.FILE, origin=origin), None, 7)
+    origin = TriggerOrigin("kim", 5, "night\0ly", "by hand\0", '{"a": 1}')
+    env = build_automatic_env(Job("a", 0), Execution("a", 5, 1, "n1", trigger=Trigger.FILE, origin=origin), None, 7)
     assert {name: value for name, value in env.items() if name.startswith("TRIGGER")} == {
         "TRIGGER_TYPE": "nightly",
         "TRIGGER_BY": "kim",
         "TRIGGER_DESCRIPTION": "by hand",
         "TRIGGER_DATA": '{"a": 1}',
     }
-    dsari = Job("my-job", 0, hash=Hash.DSARI, hash_id="My Job", metadata={"job_group": "reports"})
-    env = automatic(dsari, Execution("my-job", 5, 1, "n1", concurrency_group="db"), JobState(), 7)
+    dsari = Job("my-job", 0, hash=HashMethod.DSARI, hash_id="My Job", metadata={"job_group": "reports"})
+    env = build_automatic_env(dsari, Execution("my-job", 5, 1, "n1", concurrency_group="db"), JobState(), 7)
     assert {
         "DSARI": "true",
         "JOB_NAME": "My Job",
@@ -65,13 +66,13 @@ def test_a_first_run():
     ],
 )
 def test_scripts_of_dsari_know_two_types_of_triggers(trigger: Trigger, type: str, expected: str):
-    execution = Execution("a", 5, 1, "n1", trigger=trigger, origin=Origin("kim", 5, type) if type else None)
-    env = automatic(Job("a", 0, hash=Hash.DSARI), execution, None, 7)
+    execution = Execution("a", 5, 1, "n1", trigger=trigger, origin=TriggerOrigin("kim", 5, type) if type else None)
+    env = build_automatic_env(Job("a", 0, hash=HashMethod.DSARI), execution, None, 7)
     assert (env["TRIGGER_TYPE"], env["TRIGGER_KIND"]) == (expected, type or trigger.value)
 
 
 def test_earlier_runs():
-    state = counted(JobState(), ended(3, State.FAILED, 10, code=3), (0, 0))
+    state = count_execution(JobState(), ended(3, State.FAILED, 10, code=3), (0, 0))
     bad = {
         "RUN_ID": "3000000000-1-n1",
         "SCHEDULE_TIME": "3.0",
@@ -80,7 +81,7 @@ def test_earlier_runs():
         "EXIT_CODE": "3",
     }
     assert previous(state) == named("PREVIOUS", bad) | named("PREVIOUS_BAD", bad)
-    state = counted(state, ended(5, State.SUCCESS, 12), (0, 0))
+    state = count_execution(state, ended(5, State.SUCCESS, 12), (0, 0))
     good = bad | {
         "RUN_ID": "5000000000-1-n1",
         "SCHEDULE_TIME": "5.0",
@@ -90,17 +91,17 @@ def test_earlier_runs():
     }
     everything = named("PREVIOUS", good) | named("PREVIOUS_GOOD", good) | named("PREVIOUS_BAD", bad)
     assert previous(state) == everything
-    assert previous(counted(state, ended(4, State.SUCCESS, 11), (0, 0))) == everything, (
+    assert previous(count_execution(state, ended(4, State.SUCCESS, 11), (0, 0))) == everything, (
         "a late report of an older run must not change the variables"
     )
-    lost = counted(state, ended(6, State.LOST, 13, code=None, started=None), (0, 0))
+    lost = count_execution(state, ended(6, State.LOST, 13, code=None, started=None), (0, 0))
     assert previous(lost).get("PREVIOUS_STOP_TIME") == "13.0"
     assert not {"PREVIOUS_EXIT_CODE", "PREVIOUS_BAD_START_TIME"} & set(previous(lost))
-    assert previous(uncounted(state, 0)) == {}
+    assert previous(reset_counters(state, 0)) == {}
 
 
 def previous(state: JobState) -> dict[str, str]:
-    env = automatic(Job("a", 0), Execution("a", 5, 1, "n1"), state, 7)
+    env = build_automatic_env(Job("a", 0), Execution("a", 5, 1, "n1"), state, 7)
     return {name: value for name, value in env.items() if name.startswith("PREVIOUS")}
 
 
@@ -110,14 +111,14 @@ def named(prefix: str, values: dict[str, str]) -> dict[str, str]:
 
 @pytest.mark.parametrize("kept", [4, 5])
 def test_returned_data_is_limited_per_run(kept: int):
-    data = '"' + "x" * (MAX_RETURNED // kept - 2) + '"'
+    data = '"' + "x" * (MAX_RETURN_DATA_CHARS // kept - 2) + '"'
     executions = [Execution("a", 5, 1, f"n{number}") for number in range(kept + 1)]
     run = Run(executions)
     for execution in executions:
-        report = Ended(execution.key, State.SUCCESS, 1, 2, 0, "note", data=data)
-        run.put(finished(execution, report, returned=run.returned))
+        report = ExecutionEnded(execution.key, State.SUCCESS, 1, 2, 0, "note", data=data)
+        run.put(with_result(execution, report, returned_chars=run.returned_chars))
     *first, last = run.executions.values()
     assert all((e.return_data, e.error) == (data, "note") for e in first)
     assert last.return_data == ""
     assert str(last.error) == Mentions("note; … data … not kept")
-    assert run.returned == len(data) * kept <= MAX_RETURNED
+    assert run.returned_chars == len(data) * kept <= MAX_RETURN_DATA_CHARS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.planner.timing.fires import first_after
+from dkronpy.core.planner.timing.fires import cached_next_fire
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.units import SECOND
 
@@ -18,4 +18,4 @@ NOON = 1_800_014_400 * SECOND
 )
 def test_the_first_fire_after_a_time_does_not_depend_on_earlier_questions(times, text):
     schedule = parse(text, "UTC")
-    assert [first_after(schedule, time) for time in times] == [schedule.next(time) for time in times]
+    assert [cached_next_fire(schedule, time) for time in times] == [schedule.next(time) for time in times]

@@ -6,64 +6,66 @@ import random
 
 import msgspec
 
-from dkronpy.core.model.job import Edit, Job, JobState
-from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.planner.adoption import RESULT_KEPT
-from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.adoption import EPHEMERAL_RESULT_RETENTION_NS
 from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.values.units import SECOND
 
 NOW = 1_800_000_000_000_000_000
 JOB = Job("job", 1, schedule="@manually", executor="shell")
 
 
-def board(*executions, job=JOB, reported=()):
-    snapshot = Snapshot(
+def scheduler(*executions, job=JOB, reported=()):
+    snapshot = SchedulerSnapshot(
         jobs={"job": job}, states={"job": JobState(adopted=1)}, executions=executions, triggers={}, kills={}, edits={},
         cursor=Cursor(NOW), pause=None, reports_sent=frozenset(reported),
     )  # fmt: skip
-    return Board(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    return SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
 
 
 def execution(node, state=State.RUNNING):
-    return Execution("job", 5, 1, node, state, spool="s", started=6, finished=7 if state.final else None)
+    return Execution("job", 5, 1, node, state, spool="s", started=6, finished=7 if state.is_final else None)
 
 
 def test_the_record_says_which_executions_were_reported():
     done, running = execution("n1", State.SUCCESS), execution("n2")
-    found = board(running, done)
-    found.inbox.stored.append(done)
+    found = scheduler(running, done)
+    found.inbox.archived.append(done)
     found.inbox.reports_sent.add(done.key)
     plan(found, NOW, 50)
-    found.inbox.ended.append(Ended(running.key, State.SUCCESS, 6, 7, 0))
+    found.inbox.ended.append(ExecutionEnded(running.key, State.SUCCESS, 6, 7, 0))
     record = plan(found, NOW, 50).runs["job", 5]
     assert record.reports_sent == (1,)
-    again = board(*record.executions, reported=[record.executions[place].key for place in record.reports_sent])
+    again = scheduler(*record.executions, reported=[record.executions[place].key for place in record.reports_sent])
     assert again.runs["job", 5].reports_sent == {done.key}
     assert len(again.unarchived) == 2, "the history may still lack them"
 
 
 def test_an_ephemeral_job_stays_until_its_run_was_reported():
     job = Job("job", 1, schedule="@manually", executor="shell", ephemeral=True)
-    found = board(execution("n1"), job=job)
-    found.inbox.ended.append(Ended(("job", 5, 1, "n1"), State.SUCCESS, 6, 7, 0))
+    found = scheduler(execution("n1"), job=job)
+    found.inbox.ended.append(ExecutionEnded(("job", 5, 1, "n1"), State.SUCCESS, 6, 7, 0))
     step = plan(found, NOW, 50)
     assert step.states["job"].spent
-    assert (step.spent, found.spent()) == ([], [])
+    assert (step.finished_ephemeral_jobs, found.finished_ephemeral_jobs()) == ([], [])
     (result, _) = step.results[0]
-    found.inbox.stored.append(result)
-    assert plan(found, NOW, 50).spent == found.spent() == ["job"]
+    found.inbox.archived.append(result)
+    assert plan(found, NOW, 50).finished_ephemeral_jobs == found.finished_ephemeral_jobs() == ["job"]
 
 
 def after_deletion(spent):
-    """Return the board after the deletion of a job was adopted."""
-    snapshot = Snapshot(
+    """Return the scheduler state after the deletion of a job was adopted."""
+    snapshot = SchedulerSnapshot(
         jobs={}, states={"job": JobState(adopted=1, spent=spent)}, executions=(), triggers={}, kills={},
         edits={"job": [Edit(1, job=JOB), Edit(NOW - 1)]}, cursor=Cursor(NOW - SECOND), pause=None,
     )  # fmt: skip
-    found = Board(snapshot, epoch=1, rng=random.Random(1), now=NOW)
+    found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
     assert plan(found, NOW, 50).states["job"].purge == NOW - 1
     return found
 
@@ -75,8 +77,8 @@ def purged(found, now):
 
 def test_the_history_of_an_ephemeral_job_is_kept_for_a_while():
     found = after_deletion(spent=True)
-    assert purged(found, NOW + RESULT_KEPT - 2) == []
-    assert purged(found, NOW + RESULT_KEPT) == [("job", NOW - 1)]
+    assert purged(found, NOW + EPHEMERAL_RESULT_RETENTION_NS - 2) == []
+    assert purged(found, NOW + EPHEMERAL_RESULT_RETENTION_NS) == [("job", NOW - 1)]
 
 
 def test_the_history_of_a_deleted_job_goes_at_once():

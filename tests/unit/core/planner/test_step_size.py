@@ -25,21 +25,21 @@ def world() -> World:
 
 
 def test_a_step_decides_as_many_fires_as_the_store_can_commit(world: World) -> None:
-    assert world.board is not None
-    step = plan(world.board, world.now, 252)
+    assert world.scheduler is not None
+    step = plan(world.scheduler, world.now, 252)
     assert step is not None
-    assert len(step.orders) == DUE
+    assert len(step.dispatches) == DUE
 
 
 def test_a_flood_of_results_leaves_room_for_due_fires(world: World) -> None:
-    assert world.board is not None
+    assert world.scheduler is not None
     world.duration = 0
     while len(world.nodes["n1"].starts) < DUE:
         world.step()
     world._nodes_work()
-    assert len(world.board.inbox.ended) == DUE
+    assert len(world.scheduler.inbox.ended) == DUE
     world.now += SECOND
-    step = plan(world.board, world.now, 56)
+    step = plan(world.scheduler, world.now, 56)
     assert step is not None
     assert len(step.results) > 56 // 5
-    assert len(step.orders) > 56 // 3
+    assert len(step.dispatches) > 56 // 3

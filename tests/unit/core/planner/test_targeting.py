@@ -5,8 +5,8 @@ import random
 import pytest
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus, split_count
-from dkronpy.core.planner.placement.targeting import Candidates, MatchingNodes, matching
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member, MemberStatus, split_tag_count
+from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, matching_node_names
 
 A = Member("a", "", 0, {"role": "web", "dc": "eu"})
 B = Member("b", "", 0, {"role": "web", "dc": "us"})
@@ -18,7 +18,7 @@ ALL = [A, B, C, S, GONE, LEFT]
 
 
 def pick(tags: dict[str, str], members: list[Member], reachable: str, rng: random.Random) -> list[str]:
-    return Candidates(members, (), reachable).of(Job("job", tags=tags)).pick(rng)
+    return CandidateNodes(members, (), reachable).for_job(Job("job", tags=tags)).pick(rng)
 
 
 @pytest.mark.parametrize(
@@ -39,8 +39,8 @@ def test_nodes_match_every_tag(tags: dict[str, str], names: list[str]) -> None:
 
 @pytest.mark.parametrize("in_session", [(), ("gone", "left")])
 def test_a_failed_node_is_awaited_even_if_its_session_has_not_ended_yet(in_session) -> None:
-    nodes = Candidates([GONE, LEFT], (), in_session).of(Job("job", tags={"role": "web"}))
-    assert (nodes.pick(random.Random(1)), nodes.away) == ([], ["gone"])
+    nodes = CandidateNodes([GONE, LEFT], (), in_session).for_job(Job("job", tags={"role": "web"}))
+    assert (nodes.pick(random.Random(1)), nodes.absent_labels) == ([], ["gone"])
 
 
 def test_the_smallest_count_applies_and_nodes_are_random() -> None:
@@ -53,16 +53,16 @@ def test_the_smallest_count_applies_and_nodes_are_random() -> None:
 @pytest.mark.parametrize("value", ["web:x", "web:", "web:-1", "web:1.5", "web:٣", "web:99999999999"])
 def test_an_invalid_count_is_rejected(value: str) -> None:
     with pytest.raises(ValueError, match="count"):
-        split_count(value)
+        split_tag_count(value)
 
 
 def test_the_count_0_selects_no_node() -> None:
-    assert matching({"role": "web:0"}, ALL) == []
+    assert matching_node_names({"role": "web:0"}, ALL) == []
     assert pick({"role": "web:2", "dc": "eu:0"}, [A, B, C], "abc", random.Random(1)) == []
 
 
 def test_dead_nodes_are_not_picked() -> None:
-    assert "gone" not in matching({"role": "web"}, ALL)
+    assert "gone" not in matching_node_names({"role": "web"}, ALL)
 
 
 def test_nodes_in_session_are_preferred() -> None:
@@ -73,22 +73,22 @@ def test_nodes_in_session_are_preferred() -> None:
 
 
 def test_nodes_that_are_away() -> None:
-    candidates = Candidates(ALL, drained={"c"}, reachable="bcs")
-    assert candidates.of(Job("job", tags={"role": "web"})).away == ["a", "gone"], (
+    candidates = CandidateNodes(ALL, drained={"c"}, reachable="bcs")
+    assert candidates.for_job(Job("job", tags={"role": "web"})).absent_labels == ["a", "gone"], (
         "a node that left is not expected to return"
     )
-    assert candidates.of(Job("job", tags={"role": "db"})).away == ["c (drained)"]
-    assert candidates.of(Job("job", tags={"role": "cache"})).away == []
+    assert candidates.for_job(Job("job", tags={"role": "db"})).absent_labels == ["c (drained)"]
+    assert candidates.for_job(Job("job", tags={"role": "cache"})).absent_labels == []
 
 
 def test_only_nodes_that_can_run_the_executor_are_picked() -> None:
-    docker = Member("docker", "", 0, {"role": "web", EXECUTORS: "docker,sql"})
-    off = Member("off", "", 0, {"role": "web", EXECUTORS: "docker"}, MemberStatus.FAILED)
-    lost = Member("lost", "", 0, {"role": "web", EXECUTORS: "sql,-docker"})
-    nodes = Candidates([A, docker, off, lost], (), ["a", "docker", "lost"])
+    docker = Member("docker", "", 0, {"role": "web", EXECUTORS_TAG: "docker,sql"})
+    off = Member("off", "", 0, {"role": "web", EXECUTORS_TAG: "docker"}, MemberStatus.FAILED)
+    lost = Member("lost", "", 0, {"role": "web", EXECUTORS_TAG: "sql,-docker"})
+    nodes = CandidateNodes([A, docker, off, lost], (), ["a", "docker", "lost"])
     web = {"role": "web"}
-    assert nodes.of(Job("job", executor="docker", tags=web)).alive == ["docker"]
-    assert nodes.of(Job("job", executor="docker")).away == ["off", "lost (without the executor)"]
-    assert nodes.of(Job("job", executor="dock", tags=web)) == MatchingNodes([], [], [], 0)
+    assert nodes.for_job(Job("job", executor="docker", tags=web)).alive == ["docker"]
+    assert nodes.for_job(Job("job", executor="docker")).absent_labels == ["off", "lost (without the executor)"]
+    assert nodes.for_job(Job("job", executor="dock", tags=web)) == MatchingNodes([], [], [], 0)
     for everywhere in ("shell", "http"):
-        assert nodes.of(Job("job", executor=everywhere, tags=web)).alive == ["a", "docker", "lost"]
+        assert nodes.for_job(Job("job", executor=everywhere, tags=web)).alive == ["a", "docker", "lost"]

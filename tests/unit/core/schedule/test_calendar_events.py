@@ -11,14 +11,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.calendar_events import MAX_RECURRING, parse_events
-from dkronpy.core.schedule.ical_text import shortened
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.calendar_events import MAX_RECURRING_EVENTS, parse_events
+from dkronpy.core.schedule.ical_text import strip_nonessential
+from dkronpy.core.schedule.zones import get_zone
 from tests.support.mentions import Mentions
 from tests.unit.core.schedule.test_oracles import ZONES
 
 NS = 1_000_000_000
-BERLIN = zone("Europe/Berlin")
+BERLIN = get_zone("Europe/Berlin")
 
 
 def event(*lines: str) -> str:
@@ -27,11 +27,14 @@ def event(*lines: str) -> str:
 
 def covered(text: str, *times: str, explicit: bool = True) -> list[bool]:
     """Return for each time in Berlin whether an event covers it. A short text has the same result."""
-    events = parse_events(text, BERLIN, explicit=explicit)
+    events = parse_events(text, BERLIN, zone_is_explicit=explicit)
     spans = events.spans()
-    assert parse_events(shortened(text), BERLIN, explicit=explicit).spans() == spans or "VTIMEZONE" in text
+    assert (
+        parse_events(strip_nonessential(text), BERLIN, zone_is_explicit=explicit).spans() == spans
+        or "VTIMEZONE" in text
+    )
     seconds = [BERLIN.to_utc(int(datetime.fromisoformat(time).replace(tzinfo=UTC).timestamp())) for time in times]
-    return [any(span.until(second * NS) is not None for span in spans) for second in seconds]
+    return [any(span.covered_until(second * NS) is not None for span in spans) for second in seconds]
 
 
 @pytest.mark.parametrize(
@@ -175,12 +178,12 @@ def test_time_zones(parameter: str, defined: str) -> None:
 @given(st.sampled_from(ZONES), st.integers(2000, 2030))
 def test_a_defined_zone_is_like_the_original(name: str, year: int) -> None:
     """Define a zone by its changes in one year."""
-    original = zone(name)
+    original = get_zone(name)
     first, last = (int(datetime(each, 1, 1, tzinfo=UTC).timestamp()) for each in (year, year + 1))
     span = original.span(first)
     parts = [(first, span.offset, span.offset)]
     while (span := original.span(span.end)).start < last:
-        parts.append((span.start, span.resume - span.start, span.offset))
+        parts.append((span.start, span.previous_local_end - span.start, span.offset))
     lines = [
         f"BEGIN:STANDARD\nDTSTART:{datetime.fromtimestamp(start + old, UTC):%Y%m%dT%H%M%S}\n"
         f"TZOFFSETFROM:{_offset(old)}\nTZOFFSETTO:{_offset(new)}\nEND:STANDARD\n"
@@ -190,7 +193,7 @@ def test_a_defined_zone_is_like_the_original(name: str, year: int) -> None:
     for second in range(first + 5 * 3600, last, 17 * 86_400):
         local = original.to_local(second)
         text = event(f"DTSTART;TZID=x:{datetime.fromtimestamp(local, UTC):%Y%m%dT%H%M%S}", "DURATION:PT1S")
-        assert parse_events(defined + text, BERLIN).spans()[0].change(0) == original.to_utc(local) * NS
+        assert parse_events(defined + text, BERLIN).spans()[0].next_change(0) == original.to_utc(local) * NS
 
 
 def _offset(seconds: int) -> str:
@@ -275,7 +278,7 @@ def test_a_file() -> None:
             definition("x").replace("YEARLY;INTERVAL=1;BYDAY=-1SU", "DAILY") + event("DTSTART;TZID=x:20260101T000000"),
             "changes its offset too often",
         ),
-        (event("DTSTART:20260101", "RRULE:FREQ=YEARLY") * (MAX_RECURRING + 1), "more than 500 recurring events"),
+        (event("DTSTART:20260101", "RRULE:FREQ=YEARLY") * (MAX_RECURRING_EVENTS + 1), "more than 500 recurring events"),
         ("BEGIN:X\n" * 100, "nested deeper"),
     ],
 )  # fmt: skip
@@ -311,10 +314,10 @@ def test_dateutil_agrees(rule: str, start: datetime, removed: list[tuple[int, bo
         text = f"{series[number]:%Y%m%dT%H%M%S}"
         changes += event("UID:1", f"RECURRENCE-ID:{text}", "STATUS:CANCELLED") if replaced else ""
         lines += [] if replaced else [f"EXDATE:{text}"]
-    spans = parse_events(changes + event(*lines), zone("UTC")).spans()
+    spans = parse_events(changes + event(*lines), get_zone("UTC")).spans()
     time = max(int((start - timedelta(seconds=1)).replace(tzinfo=UTC).timestamp()), 0)
     for wanted in expected.xafter(datetime.fromtimestamp(time, UTC).replace(tzinfo=None), count=8):
-        time = min(change for span in spans if (change := span.change(time * NS)) is not None) // NS
+        time = min(change for span in spans if (change := span.next_change(time * NS)) is not None) // NS
         assert datetime.fromtimestamp(time, UTC).replace(tzinfo=None) == wanted
 
 
@@ -330,9 +333,9 @@ def test_any_text_is_valid_or_rejected(text: str, lines: list[str], start: str) 
     whole = "\n".join(["BEGIN:VEVENT", "UID:1", "DTSTART:20260101", *lines, start + text, text, "END:VEVENT"])
     for file in (text, whole, definition("x") + whole + whole.replace("UID:1", "UID:1\nRECURRENCE-ID:20260101")):
         try:
-            for span in parse_events(file, BERLIN, explicit=False).spans():
+            for span in parse_events(file, BERLIN, zone_is_explicit=False).spans():
                 for second in (1_800_000_000, 9_223_000_000):
-                    span.until(second * NS)
-                    span.change(second * NS)
+                    span.covered_until(second * NS)
+                    span.next_change(second * NS)
         except ScheduleError as error:
             assert error.field == "icalendar"  # noqa: PT017

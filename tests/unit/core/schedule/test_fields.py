@@ -8,59 +8,69 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash
+from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
-from dkronpy.core.schedule.hashing import resolve
+from dkronpy.core.schedule.cron import (
+    CRON_FIELDS,
+    DAY_OF_MONTH_FIELD,
+    HOUR_FIELD,
+    LAST_IN_MONTH,
+    MINUTE_FIELD,
+    MONTH_FIELD,
+    SECOND_FIELD,
+    WEEKDAY_FIELD,
+    expand_field,
+)
+from dkronpy.core.schedule.hashing import resolve_hashed_fields
 from tests.support.mentions import Mentions
 
 
 def values(text, field):
-    mask = expand(text, field).mask
+    mask = expand_field(text, field).mask
     return [bit for bit in range(64) if mask >> bit & 1]
 
 
 @pytest.mark.parametrize(
     ("field", "text", "expected"),
     [
-        (MINUTE, "*", list(range(60))),
-        (MINUTE, "?", list(range(60))),
-        (MINUTE, "0", [0]),
-        (MINUTE, "05", [5]),
-        (MINUTE, "*/20", [0, 20, 40]),
-        (MINUTE, "?/20", [0, 20, 40]),
-        (MINUTE, "*/60", [0]),
-        (MINUTE, "5/15", [5, 20, 35, 50]),
-        (MINUTE, "59/15", [59]),
-        (MINUTE, "10-20/5", [10, 15, 20]),
-        (MINUTE, "10-10", [10]),
-        (MINUTE, "10-10/3", [10]),
-        (MINUTE, "0-59", list(range(60))),
-        (MINUTE, "50-51/15", [50]),
-        (MINUTE, "1,2,2,30-31", [1, 2, 30, 31]),
-        (MINUTE, "*/30,7", [0, 7, 30]),
-        (SECOND, "*/7", [0, 7, 14, 21, 28, 35, 42, 49, 56]),
-        (HOUR, "*/24", [0]),
-        (HOUR, "22-23", [22, 23]),
-        (DAY_OF_MONTH, "31", [31]),
-        (DAY_OF_MONTH, "*/10", [1, 11, 21, 31]),
-        (MONTH, "JAN,dec", [1, 12]),
-        (MONTH, "Mar-May", [3, 4, 5]),
-        (MONTH, "JAN-JAN", [1]),
-        (MONTH, "OCT/2", [10, 12]),
-        (MONTH, "*/12", [1]),
-        (WEEKDAY, "0", [0]),
-        (WEEKDAY, "7", [0]),
-        (WEEKDAY, "5-7", [0, 5, 6]),
-        (WEEKDAY, "0-7", list(range(7))),
-        (WEEKDAY, "1-7/2", [0, 1, 3, 5]),
-        (WEEKDAY, "MON-FRI", [1, 2, 3, 4, 5]),
-        (WEEKDAY, "fri-sun", [0, 5, 6]),
-        (WEEKDAY, "SUN-TUE", [0, 1, 2]),
-        (WEEKDAY, "SUN-SUN", [0]),
-        (WEEKDAY, "*/2", [0, 2, 4, 6]),
-        (WEEKDAY, "*/7", [0]),
-        (WEEKDAY, "MON,3-4", [1, 3, 4]),
+        (MINUTE_FIELD, "*", list(range(60))),
+        (MINUTE_FIELD, "?", list(range(60))),
+        (MINUTE_FIELD, "0", [0]),
+        (MINUTE_FIELD, "05", [5]),
+        (MINUTE_FIELD, "*/20", [0, 20, 40]),
+        (MINUTE_FIELD, "?/20", [0, 20, 40]),
+        (MINUTE_FIELD, "*/60", [0]),
+        (MINUTE_FIELD, "5/15", [5, 20, 35, 50]),
+        (MINUTE_FIELD, "59/15", [59]),
+        (MINUTE_FIELD, "10-20/5", [10, 15, 20]),
+        (MINUTE_FIELD, "10-10", [10]),
+        (MINUTE_FIELD, "10-10/3", [10]),
+        (MINUTE_FIELD, "0-59", list(range(60))),
+        (MINUTE_FIELD, "50-51/15", [50]),
+        (MINUTE_FIELD, "1,2,2,30-31", [1, 2, 30, 31]),
+        (MINUTE_FIELD, "*/30,7", [0, 7, 30]),
+        (SECOND_FIELD, "*/7", [0, 7, 14, 21, 28, 35, 42, 49, 56]),
+        (HOUR_FIELD, "*/24", [0]),
+        (HOUR_FIELD, "22-23", [22, 23]),
+        (DAY_OF_MONTH_FIELD, "31", [31]),
+        (DAY_OF_MONTH_FIELD, "*/10", [1, 11, 21, 31]),
+        (MONTH_FIELD, "JAN,dec", [1, 12]),
+        (MONTH_FIELD, "Mar-May", [3, 4, 5]),
+        (MONTH_FIELD, "JAN-JAN", [1]),
+        (MONTH_FIELD, "OCT/2", [10, 12]),
+        (MONTH_FIELD, "*/12", [1]),
+        (WEEKDAY_FIELD, "0", [0]),
+        (WEEKDAY_FIELD, "7", [0]),
+        (WEEKDAY_FIELD, "5-7", [0, 5, 6]),
+        (WEEKDAY_FIELD, "0-7", list(range(7))),
+        (WEEKDAY_FIELD, "1-7/2", [0, 1, 3, 5]),
+        (WEEKDAY_FIELD, "MON-FRI", [1, 2, 3, 4, 5]),
+        (WEEKDAY_FIELD, "fri-sun", [0, 5, 6]),
+        (WEEKDAY_FIELD, "SUN-TUE", [0, 1, 2]),
+        (WEEKDAY_FIELD, "SUN-SUN", [0]),
+        (WEEKDAY_FIELD, "*/2", [0, 2, 4, 6]),
+        (WEEKDAY_FIELD, "*/7", [0]),
+        (WEEKDAY_FIELD, "MON,3-4", [1, 3, 4]),
     ],
 )
 def test_values(field, text, expected):
@@ -68,18 +78,18 @@ def test_values(field, text, expected):
 
 
 def test_last_day_of_month():
-    last = expand("L", DAY_OF_MONTH)
-    assert (last.last, last.mask) == (True, 0)
-    both = expand("1,L", DAY_OF_MONTH)
-    assert (both.last, both.mask) == (True, 2)
+    last = expand_field("L", DAY_OF_MONTH_FIELD)
+    assert (last.includes_last_day, last.mask) == (True, 0)
+    both = expand_field("1,L", DAY_OF_MONTH_FIELD)
+    assert (both.includes_last_day, both.mask) == (True, 2)
 
 
 @pytest.mark.parametrize(
     ("text", "nth", "mask"),
     [
-        ("5L", ((5, LAST),), 0),
-        ("L5", ((5, LAST),), 0),  # croniter's spelling
-        ("7L", ((0, LAST),), 0),
+        ("5L", ((5, LAST_IN_MONTH),), 0),
+        ("L5", ((5, LAST_IN_MONTH),), 0),  # croniter's spelling
+        ("7L", ((0, LAST_IN_MONTH),), 0),
         ("1#2", ((1, 2),), 0),
         ("mon#1", ((1, 1),), 0),
         ("7#5,MON#1", ((0, 5), (1, 1)), 0),
@@ -87,79 +97,83 @@ def test_last_day_of_month():
     ],
 )
 def test_nth_weekday(text, nth, mask):
-    found = expand(text, WEEKDAY)
+    found = expand_field(text, WEEKDAY_FIELD)
     assert (found.nth, found.mask) == (nth, mask)
 
 
 @pytest.mark.parametrize(("text", "star"), [("*", True), ("*/2", True), ("?", True), ("*,5", True), ("5,*", False)])
 def test_star_means_that_the_text_starts_with_one(text, star):
-    assert expand(text, MINUTE).star is star
+    assert expand_field(text, MINUTE_FIELD).starts_with_star is star
 
 
 @pytest.mark.parametrize(
     ("field", "text", "place", "mend"),
     [
-        (MINUTE, "60", "minute '60'", "Allowed: 0-59"),
-        (SECOND, "61", "second '61'", "Allowed: 0-59"),
-        (HOUR, "24", "hour '24'", "midnight is 0. Allowed: 0-23"),
-        (DAY_OF_MONTH, "0", "day of month '0'", "Allowed: 1-31"),
-        (DAY_OF_MONTH, "32", "day of month '32'", "Allowed: 1-31"),
-        (MONTH, "0", "month '0'", "Allowed: 1-12 or JAN-DEC"),
-        (MONTH, "13", "month '13'", "1-12"),
-        (MONTH, "JUNE", "month 'JUNE'", "write JUN"),
-        (MONTH, "JU", "month 'JU'", "JAN-DEC"),
-        (WEEKDAY, "Mo-Fr", "day of week 'MO-FR'", "write MON-FRI"),
-        (WEEKDAY, "Friday-Monday", "day of week 'FRI-MON'", "write FRI-SUN,MON"),
-        (MONTH, "MON", "month 'MON'", "JAN-DEC"),
-        (HOUR, "JAN", "hour 'JAN'", "0-23"),
-        (WEEKDAY, "8", "day of week '8'", "0 and 7 are Sunday"),
-        (MINUTE, "5-1", "minute '5-1'", "write 5-59,0-1"),
-        (HOUR, "22-6", "hour '22-6'", "write 22-23,0-6"),
-        (HOUR, "22-6/2", "hour '22-6/2'", "write 22,0-6/2"),
-        (WEEKDAY, "FRI-MON", "day of week 'FRI-MON'", "write FRI-SUN,MON"),
-        (WEEKDAY, "5-0", "day of week '5-0'", "write 5-7"),
-        (WEEKDAY, "7-2", "day of week '7-2'", "write 0-2"),
-        (MONTH, "NOV-FEB", "month 'NOV-FEB'", "write NOV-DEC,JAN-FEB"),
-        (DAY_OF_MONTH, "25-5/2", "day of month '25-5/2'", "a list"),
-        (WEEKDAY, "SAT-MON", "day of week 'SAT-MON'", "the range is reversed"),
-        (MINUTE, "*/70", "minute '*/70'", "@every 70m"),
-        (HOUR, "*/25", "hour '*/25'", "step … 1 to 24"),
-        (WEEKDAY, "*/8", "day of week '*/8'", "step … 1 to 7"),
-        (MINUTE, "*/0", "minute '*/0'", "step … 1 to 60"),
-        (MINUTE, "1-5/0", "minute '1-5/0'", "step … 1 to 60"),
-        (MINUTE, "*-5", "minute '*-5'", "it is invalid"),
-        (MINUTE, "1-", "minute '1-'", "it is invalid"),
-        (MINUTE, "-1", "minute '-1'", "it is invalid"),
-        (MINUTE, "1/2/3", "minute '1/2/3'", "it is invalid"),
-        (MINUTE, "1.5", "minute '1.5'", "it is invalid"),
-        (MINUTE, "99999", "minute '99999'", "Allowed: 0-59"),
-        (MINUTE, "1,,2", "minute ''", "remove the extra comma"),
-        (MINUTE, "1,", "minute ''", "remove the extra comma"),
-        (MINUTE, "L", "minute 'L'", "it is invalid"),
-        (DAY_OF_MONTH, "L-3", "day of month 'L-3'", "L for the last"),
-        (DAY_OF_MONTH, "15W", "day of month '15W'", "W (nearest weekday) is not supported"),
-        (DAY_OF_MONTH, "LW", "day of month 'LW'", "W (nearest weekday) is not supported"),
-        (WEEKDAY, "L", "day of week 'L'", "5L for the last Friday"),
-        (WEEKDAY, "8L", "day of week '8'", "0-7"),
-        (WEEKDAY, "1#6", "day of week '1#6'", "#1 to #5"),
-        (WEEKDAY, "1#0", "day of week '1#0'", "#1 to #5"),
-        (DAY_OF_MONTH, "1#2", "day of month '1#2'", "it is invalid"),
-        (MINUTE, "H", "minute 'H'", "write H, H(1-5)"),
-        (MINUTE, "H/15", "minute 'H/15'", "write H"),
-        (HOUR, "R(0-5)", "hour 'R(0-5)'", "write H"),
+        (MINUTE_FIELD, "60", "minute '60'", "Allowed: 0-59"),
+        (SECOND_FIELD, "61", "second '61'", "Allowed: 0-59"),
+        (HOUR_FIELD, "24", "hour '24'", "midnight is 0. Allowed: 0-23"),
+        (DAY_OF_MONTH_FIELD, "0", "day of month '0'", "Allowed: 1-31"),
+        (DAY_OF_MONTH_FIELD, "32", "day of month '32'", "Allowed: 1-31"),
+        (MONTH_FIELD, "0", "month '0'", "Allowed: 1-12 or JAN-DEC"),
+        (MONTH_FIELD, "13", "month '13'", "1-12"),
+        (MONTH_FIELD, "JUNE", "month 'JUNE'", "write JUN"),
+        (MONTH_FIELD, "JU", "month 'JU'", "JAN-DEC"),
+        (WEEKDAY_FIELD, "Mo-Fr", "day of week 'MO-FR'", "write MON-FRI"),
+        (WEEKDAY_FIELD, "Friday-Monday", "day of week 'FRI-MON'", "write FRI-SUN,MON"),
+        (MONTH_FIELD, "MON", "month 'MON'", "JAN-DEC"),
+        (HOUR_FIELD, "JAN", "hour 'JAN'", "0-23"),
+        (WEEKDAY_FIELD, "8", "day of week '8'", "0 and 7 are Sunday"),
+        (MINUTE_FIELD, "5-1", "minute '5-1'", "write 5-59,0-1"),
+        (HOUR_FIELD, "22-6", "hour '22-6'", "write 22-23,0-6"),
+        (HOUR_FIELD, "22-6/2", "hour '22-6/2'", "write 22,0-6/2"),
+        (WEEKDAY_FIELD, "FRI-MON", "day of week 'FRI-MON'", "write FRI-SUN,MON"),
+        (WEEKDAY_FIELD, "5-0", "day of week '5-0'", "write 5-7"),
+        (WEEKDAY_FIELD, "7-2", "day of week '7-2'", "write 0-2"),
+        (MONTH_FIELD, "NOV-FEB", "month 'NOV-FEB'", "write NOV-DEC,JAN-FEB"),
+        (DAY_OF_MONTH_FIELD, "25-5/2", "day of month '25-5/2'", "a list"),
+        (WEEKDAY_FIELD, "SAT-MON", "day of week 'SAT-MON'", "the range is reversed"),
+        (MINUTE_FIELD, "*/70", "minute '*/70'", "@every 70m"),
+        (HOUR_FIELD, "*/25", "hour '*/25'", "step … 1 to 24"),
+        (WEEKDAY_FIELD, "*/8", "day of week '*/8'", "step … 1 to 7"),
+        (MINUTE_FIELD, "*/0", "minute '*/0'", "step … 1 to 60"),
+        (MINUTE_FIELD, "1-5/0", "minute '1-5/0'", "step … 1 to 60"),
+        (MINUTE_FIELD, "*-5", "minute '*-5'", "it is invalid"),
+        (MINUTE_FIELD, "1-", "minute '1-'", "it is invalid"),
+        (MINUTE_FIELD, "-1", "minute '-1'", "it is invalid"),
+        (MINUTE_FIELD, "1/2/3", "minute '1/2/3'", "it is invalid"),
+        (MINUTE_FIELD, "1.5", "minute '1.5'", "it is invalid"),
+        (MINUTE_FIELD, "99999", "minute '99999'", "Allowed: 0-59"),
+        (MINUTE_FIELD, "1,,2", "minute ''", "remove the extra comma"),
+        (MINUTE_FIELD, "1,", "minute ''", "remove the extra comma"),
+        (MINUTE_FIELD, "L", "minute 'L'", "it is invalid"),
+        (DAY_OF_MONTH_FIELD, "L-3", "day of month 'L-3'", "L for the last"),
+        (DAY_OF_MONTH_FIELD, "15W", "day of month '15W'", "W (nearest weekday) is not supported"),
+        (DAY_OF_MONTH_FIELD, "LW", "day of month 'LW'", "W (nearest weekday) is not supported"),
+        (WEEKDAY_FIELD, "L", "day of week 'L'", "5L for the last Friday"),
+        (WEEKDAY_FIELD, "8L", "day of week '8'", "0-7"),
+        (WEEKDAY_FIELD, "1#6", "day of week '1#6'", "#1 to #5"),
+        (WEEKDAY_FIELD, "1#0", "day of week '1#0'", "#1 to #5"),
+        (DAY_OF_MONTH_FIELD, "1#2", "day of month '1#2'", "it is invalid"),
+        (MINUTE_FIELD, "H", "minute 'H'", "write H, H(1-5)"),
+        (MINUTE_FIELD, "H/15", "minute 'H/15'", "write H"),
+        (HOUR_FIELD, "R(0-5)", "hour 'R(0-5)'", "write H"),
     ],
 )
 def test_invalid(field, text, place, mend):
     with pytest.raises(ScheduleError) as refusal:
-        expand(text, field)
+        expand_field(text, field)
     assert place in str(refusal.value)
     assert str(refusal.value) == Mentions(mend)
 
 
-@given(st.sampled_from(FIELDS), st.integers(0, 59), st.integers(0, 59), st.integers(1, 9), st.booleans())
+@given(st.sampled_from(CRON_FIELDS), st.integers(0, 59), st.integers(0, 59), st.integers(1, 9), st.booleans())
 def test_a_reversed_range_can_be_written_as_two(field, start, end, step, named):
-    size = 7 if field is WEEKDAY else field.high - field.low + 1
-    start, end, step = start % size + field.low, end % size + field.low, 1 if field is DAY_OF_MONTH else min(step, size)
+    size = 7 if field is WEEKDAY_FIELD else field.high - field.low + 1
+    start, end, step = (
+        start % size + field.low,
+        end % size + field.low,
+        1 if field is DAY_OF_MONTH_FIELD else min(step, size),
+    )
     assume(start > end)
     shown = [field.names.split()[value - field.low] if named and field.names else value for value in (start, end)]
     text = f"{shown[0]}-{shown[1]}" + (f"/{step}" if step > 1 else "")
@@ -223,18 +237,28 @@ def test_a_hashed_range_cannot_be_reversed(text, instead):
 
 
 def test_a_hashed_range_ends_on_sunday():
-    days = [resolve(("0", "0", "0", "*", "*", "H(FRI-SUN)"), f"job{n}", Hash.INDEPENDENT)[5] for n in range(40)]
+    days = [
+        resolve_hashed_fields(("0", "0", "0", "*", "*", "H(FRI-SUN)"), f"job{n}", HashMethod.INDEPENDENT)[5]
+        for n in range(40)
+    ]
     assert set(days) == {"5", "6", "7"}
 
 
 def test_tilde_is_the_sum_of_the_names_code_points():
     total = sum(map(ord, "job1"))  # 364
     expected = [total % 60, total % 60, total % 24, total % 28 + 1, total % 12 + 1, total % 7]
-    assert resolve(["~"] * 6, "job1", Hash.INDEPENDENT) == tuple(map(str, expected))
-    assert resolve(["~/5", "*", "0,~", "*", "*", "*"], "job1", Hash.DSARI) == ("4/5", "*", "0,4", "*", "*", "*")
+    assert resolve_hashed_fields(["~"] * 6, "job1", HashMethod.INDEPENDENT) == tuple(map(str, expected))
+    assert resolve_hashed_fields(["~/5", "*", "0,~", "*", "*", "*"], "job1", HashMethod.DSARI) == (
+        "4/5",
+        "*",
+        "0,4",
+        "*",
+        "*",
+        "*",
+    )
 
 
 @pytest.mark.parametrize("name", ["a", "job1", "z" * 64, "Ωmega"])
 def test_tilde_always_gives_an_allowed_value(name):
-    for field, text in zip(FIELDS, resolve(["~"] * 6, name, Hash.INDEPENDENT), strict=True):
-        assert expand(text, field).mask
+    for field, text in zip(CRON_FIELDS, resolve_hashed_fields(["~"] * 6, name, HashMethod.INDEPENDENT), strict=True):
+        assert expand_field(text, field).mask

@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule import ScheduleError, parse, upcoming
-from dkronpy.core.schedule.cron import FIELDS, expand
-from dkronpy.core.schedule.hashing import crc, draw, earlier_weekday, resolve
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule import ScheduleError, parse, upcoming_fires
+from dkronpy.core.schedule.cron import CRON_FIELDS, expand_field
+from dkronpy.core.schedule.hashing import dsari_crc, hash_in_range, resolve_hashed_fields, weekday_change_note
 from tests.support.mentions import Mentions
 
 NS: Final = 1_000_000_000
@@ -24,26 +24,29 @@ ROWS: Final = json.loads((Path(__file__).parents[3] / "data" / "dsari-fires.json
 NAMES: Final = [f"job-{number}" for number in range(20_000)]
 
 
-def times(text: str, job: str, hash: Hash = Hash.INDEPENDENT) -> tuple[int, ...]:
+def times(text: str, job: str, hash: HashMethod = HashMethod.INDEPENDENT) -> tuple[int, ...]:
     """Return the second, minute and hour fields of an expression, for a job."""
-    return tuple(expand(text, field).mask for text, field in zip(resolve(text.split(), job, hash), FIELDS, strict=True))
+    return tuple(
+        expand_field(text, field).mask
+        for text, field in zip(resolve_hashed_fields(text.split(), job, hash), CRON_FIELDS, strict=True)
+    )
 
 
 def test_derived_values_never_change():
     """Changing these numbers would move every hashed job of every user."""
-    assert [draw("hello", field.name, field.modulus) for field in FIELDS] == [14, 34, 23, 19, 11, 3]
-    assert resolve(["H", "H/15", "H(9-17)", "H", "R", "R(1-5)"], "hello", Hash.INDEPENDENT) == (
+    assert [hash_in_range("hello", field.name, field.modulus) for field in CRON_FIELDS] == [14, 34, 23, 19, 11, 3]
+    assert resolve_hashed_fields(["H", "H/15", "H(9-17)", "H", "R", "R(1-5)"], "hello", HashMethod.INDEPENDENT) == (
         "4", "12-59/15", "16", "3", "8", "1",
     )  # fmt: skip
-    assert crc("hello") == 907_060_870
+    assert dsari_crc("hello") == 907_060_870
 
 
 @pytest.mark.parametrize("row", [row for row in ROWS if not row["schedule"].startswith("RRULE")], ids=str)
 def test_dsaris_own_times(row):
     """dsari searches the next whole second after a time, and then adds the job's part of a second."""
-    schedule = parse(row["schedule"], "UTC", job=row["job"], hash=Hash.DSARI)
-    shift = crc(row["job"]) * NS // 0xFFFF_FFFF
-    fires = upcoming(schedule, AFTER + shift, 5)
+    schedule = parse(row["schedule"], "UTC", job=row["job"], hash=HashMethod.DSARI)
+    shift = dsari_crc(row["job"]) * NS // 0xFFFF_FFFF
+    fires = upcoming_fires(schedule, AFTER + shift, 5)
     assert [(fire + 500) // 1000 for fire in fires] == [round(fire * 1_000_000) for fire in row["fires"]]
 
 
@@ -53,12 +56,14 @@ def test_dsaris_own_times(row):
 def test_the_weekday_depends_on_dsaris_croniter(job, then, now):
     """The days are those on which dsari ran the jobs with croniter 3.0.4 and 8.0.0."""
     for schedule, fix in (("@weekly", "H H * * {}"), ("5 1 * * H 30", "5 1 * * {} 30")):
-        note = earlier_weekday(schedule, job)
+        note = weekday_change_note(schedule, job)
         if then:
             assert str(note) == Mentions(f"3.0.4 … {then} … {now} … {fix.format(then[:3].upper())}")
         else:
             assert not note
-    assert not any(earlier_weekday(text, job) for text in ("H H * * 1", "H H * * H(1-5)", "@daily", "RRULE:FREQ=DAILY"))
+    assert not any(
+        weekday_change_note(text, job) for text in ("H H * * 1", "H H * * H(1-5)", "@daily", "RRULE:FREQ=DAILY")
+    )
 
 
 def test_all_minutes_and_hours_are_reached():
@@ -70,14 +75,14 @@ def test_all_minutes_and_hours_are_reached():
 
 
 def test_dsari_reaches_a_sixth_of_them():
-    assert len({times("0 H H * * *", name, Hash.DSARI)[1:3] for name in NAMES}) == 240
+    assert len({times("0 H H * * *", name, HashMethod.DSARI)[1:3] for name in NAMES}) == 240
 
 
 @pytest.mark.parametrize(("text", "count"), [("H/15", 4), ("H(30-59)/10", 3), ("H/30", 2), ("H(0-29)/7", 4)])
 def test_no_job_has_fewer_runs_an_hour(text, count):
     counts = Counter(times(f"0 {text} * * * *", name)[1].bit_count() for name in NAMES[::10])
     assert min(counts) == count
-    few = Counter(times(f"0 {text} * * * *", name, Hash.DSARI)[1].bit_count() for name in NAMES[::10])
+    few = Counter(times(f"0 {text} * * * *", name, HashMethod.DSARI)[1].bit_count() for name in NAMES[::10])
     assert min(few) < count or text == "H(0-29)/7"
 
 
@@ -91,17 +96,17 @@ def test_every_month_has_the_day_and_weekdays_are_even():
 
 @pytest.mark.parametrize("name", ["hourly", "daily", "midnight", "weekly", "monthly", "yearly", "annually"])
 def test_hashed_names(name):
-    hashed = upcoming(parse(f"@H-{name}", "UTC", job="a"), AFTER, 20)
+    hashed = upcoming_fires(parse(f"@H-{name}", "UTC", job="a"), AFTER, 20)
     assert len(set(hashed)) == 20
-    assert hashed != upcoming(parse(f"@{name}", "UTC", job="a"), AFTER, 20)
-    assert hashed == upcoming(parse(f"@h-{name}", "UTC", job="a"), AFTER, 20)
+    assert hashed != upcoming_fires(parse(f"@{name}", "UTC", job="a"), AFTER, 20)
+    assert hashed == upcoming_fires(parse(f"@h-{name}", "UTC", job="a"), AFTER, 20)
     if name == "midnight":
         assert all(fire // NS % 86_400 < 3 * 3600 for fire in hashed)
 
 
 @pytest.mark.parametrize("text", ["@every 10s", "@at 2027-01-01T00:00:00Z", "@manually"])
 def test_dsari_jobs_can_use_forms_that_dsari_lacks(text):
-    assert parse(text, job="a", hash=Hash.DSARI) == parse(text)
+    assert parse(text, job="a", hash=HashMethod.DSARI) == parse(text)
 
 
 item = st.one_of(
@@ -110,16 +115,16 @@ item = st.one_of(
 )
 
 
-@given(st.lists(item, min_size=6, max_size=6), st.text(max_size=70), st.sampled_from(Hash))
+@given(st.lists(item, min_size=6, max_size=6), st.text(max_size=70), st.sampled_from(HashMethod))
 def test_derived_values_are_allowed(texts, job, hash):
     try:
-        resolved = resolve(texts, job, hash)
+        resolved = resolve_hashed_fields(texts, job, hash)
     except ScheduleError:
         return
-    assert resolved == resolve(texts, job, hash)
-    for text, field in zip(resolved, FIELDS, strict=True):
-        if hash is Hash.INDEPENDENT and text not in texts:
-            assert expand(text, field).mask
+    assert resolved == resolve_hashed_fields(texts, job, hash)
+    for text, field in zip(resolved, CRON_FIELDS, strict=True):
+        if hash is HashMethod.INDEPENDENT and text not in texts:
+            assert expand_field(text, field).mask
 
 
 @pytest.mark.parametrize(
@@ -143,4 +148,4 @@ def test_invalid(text, place, mend):
 
 def test_dsari_has_seconds_last():
     with pytest.raises(ScheduleError, match="6 with seconds last"):
-        parse("* * * *", hash=Hash.DSARI)
+        parse("* * * *", hash=HashMethod.DSARI)

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash, Job, ScheduleEntry
+from dkronpy.core.model.job import HashMethod, Job, ScheduleEntry
 from dkronpy.core.schedule import parse
-from dkronpy.core.schedule.mistakes import _MISLEADING_ZONES, schedule_mistakes
+from dkronpy.core.schedule.mistakes import _MISLEADING_ZONES, find_schedule_mistakes
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ from dkronpy.core.schedule.mistakes import _MISLEADING_ZONES, schedule_mistakes
 )
 def test_a_warning_says_what_to_write(text, instead):
     assert parse(text, "UTC")
-    ((field, message),) = schedule_mistakes(Job("a", 0, schedule=text))
+    ((field, message),) = find_schedule_mistakes(Job("a", 0, schedule=text))
     assert field == "schedule"
     found = re.split(r", or for Quartz's days ", message.rpartition("write ")[2])
     assert found == instead
@@ -61,18 +61,18 @@ def test_a_warning_says_what_to_write(text, instead):
     ],
 )
 def test_ordinary_schedules_give_no_warning(text):
-    assert schedule_mistakes(Job("a", 0, schedule=text)) == []
+    assert find_schedule_mistakes(Job("a", 0, schedule=text)) == []
 
 
 @given(st.lists(st.sampled_from(["0", "*", "*/2", "*/20", "1-7", "?", "2", "MON", "5L"]), min_size=5, max_size=6))
 def test_any_fields_can_be_checked(words):
-    schedule_mistakes(Job("a", 0, schedule=" ".join(words)))
+    find_schedule_mistakes(Job("a", 0, schedule=" ".join(words)))
 
 
 def test_each_schedule_of_a_job_is_checked():
     job = Job("a", 0, schedule="@daily", schedules=(ScheduleEntry("0 1 * * *"), ScheduleEntry("* 2 * * *")))
-    assert [field for field, _ in schedule_mistakes(job)] == ["schedules.1.schedule"]
-    assert schedule_mistakes(Job("a", 0, schedule="* 2 * * * *", hash=Hash.DSARI)) == []
+    assert [field for field, _ in find_schedule_mistakes(job)] == ["schedules.1.schedule"]
+    assert find_schedule_mistakes(Job("a", 0, schedule="* 2 * * * *", hash=HashMethod.DSARI)) == []
 
 
 @pytest.mark.parametrize("name", _MISLEADING_ZONES)
@@ -80,6 +80,6 @@ def test_zones_that_are_mistaken_for_others(name):
     job = Job(
         "a", 0, schedule="@daily", timezone=name, schedules=(ScheduleEntry("@daily", name), ScheduleEntry("@daily"))
     )
-    found = schedule_mistakes(job)
+    found = find_schedule_mistakes(job)
     assert [field for field, _ in found] == ["timezone", "schedules.0.timezone"]
     assert parse("@daily", found[0][1].rpartition("write ")[2]) != parse("@daily", name)

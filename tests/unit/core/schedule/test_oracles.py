@@ -12,7 +12,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zones import get_zone
 from tests.unit.core.schedule.reference import Reference
 
 NS: Final = 1_000_000_000
@@ -65,7 +65,7 @@ def moments(draw, names=ZONES) -> tuple[str, int]:
     name = draw(st.sampled_from(names))
     second = draw(st.integers(200_000_000, 4_000_000_000))
     if draw(st.booleans()):
-        second = zone(name).span(second).start + draw(st.integers(-30 * HOUR, 30 * HOUR))
+        second = get_zone(name).span(second).start + draw(st.integers(-30 * HOUR, 30 * HOUR))
     return name, max(second, 100_000_000)
 
 

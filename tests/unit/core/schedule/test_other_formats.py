@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from dkronpy.core.model.job import Hash
+from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import ScheduleError, parse
 from tests.support.mentions import Mentions
 
@@ -66,9 +66,9 @@ def test_the_error_says_what_to_write(text, instead):
 def test_dsari_has_the_seconds_last():
     for text, instead in (("daily", "@daily"), ("*-*-* 02:30", "30 2 * * *")):
         with pytest.raises(ScheduleError, match=rf"write {re.escape(instead)}$"):
-            parse(text, hash=Hash.DSARI)
+            parse(text, hash=HashMethod.DSARI)
     with pytest.raises(ScheduleError) as error:
-        parse("0 0 12 ? * MON *", hash=Hash.DSARI)
+        parse("0 0 12 ? * MON *", hash=HashMethod.DSARI)
     assert "write 0 0 12" not in str(error.value)
 
 

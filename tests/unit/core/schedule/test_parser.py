@@ -8,9 +8,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
-from dkronpy.core.schedule.description import describe
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming_fires
+from dkronpy.core.schedule.description import describe_schedule
 from tests.support.mentions import Mentions
 
 NS = 1_000_000_000
@@ -21,7 +21,7 @@ def ns(text: str) -> int:
 
 
 def fires(text: str, count: int = 3, after: str = "2026-11-21T07:00:30+00:00", zone: str = "UTC", job: str = ""):
-    times = upcoming(parse(text, zone, job=job), ns(after), count)
+    times = upcoming_fires(parse(text, zone, job=job), ns(after), count)
     return [datetime.fromtimestamp(time / NS, UTC).strftime("%a %Y-%m-%d %H:%M:%S") for time in times]
 
 
@@ -250,16 +250,16 @@ def lines() -> st.SearchStrategy[str]:
 @given(
     text=st.one_of(words(), lines(), st.text()),
     zone=st.one_of(st.just("UTC"), st.just("UTC"), st.text()),
-    hash=st.sampled_from(Hash),
+    hash=st.sampled_from(HashMethod),
 )
-@example(text="@every 9999999999999999999h", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="@at 9999-12-31T23:59:59-23:59", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="@at 0001-01-01T00:00:00+23:59", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="@at 0001-01-01T00:00:00", zone="Asia/Tokyo", hash=Hash.INDEPENDENT)
-@example(text="@after 2027-01-01T00:00:00Z <P999999WT999999H", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="0 0 ² * *", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="\x1f\x1f", zone="UTC", hash=Hash.INDEPENDENT)
-@example(text="@every\t1s", zone="UTC", hash=Hash.INDEPENDENT)
+@example(text="@every 9999999999999999999h", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="@at 9999-12-31T23:59:59-23:59", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="@at 0001-01-01T00:00:00+23:59", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="@at 0001-01-01T00:00:00", zone="Asia/Tokyo", hash=HashMethod.INDEPENDENT)
+@example(text="@after 2027-01-01T00:00:00Z <P999999WT999999H", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="0 0 ² * *", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="\x1f\x1f", zone="UTC", hash=HashMethod.INDEPENDENT)
+@example(text="@every\t1s", zone="UTC", hash=HashMethod.INDEPENDENT)
 def test_invalid_texts_only_raise_schedule_errors(text, zone, hash):
     try:
         schedule: Schedule = parse(text, zone, job="job", hash=hash)
@@ -269,6 +269,6 @@ def test_invalid_texts_only_raise_schedule_errors(text, zone, hash):
             return
         text = instead.rpartition("write ")[2]
         schedule = parse(text, zone, job="job")
-    assert describe(text, "job", hash)
+    assert describe_schedule(text, "job", hash)
     fire = schedule.next(1_800_000_000 * NS)
     assert fire is None or fire > 1_800_000_000 * NS

@@ -6,15 +6,15 @@ from datetime import datetime
 
 import pytest
 
-from dkronpy.core.schedule import Fire, Shift, describe_fire, parse, upcoming
+from dkronpy.core.schedule import ClockChangeEffect, FirePreview, describe_fire, parse, upcoming_fires
 
 NS = 1_000_000_000
 
 
-def shown(text: str, zone: str, after: str, count: int) -> list[Fire]:
+def shown(text: str, zone: str, after: str, count: int) -> list[FirePreview]:
     start = int(datetime.fromisoformat(after).timestamp()) * NS
     schedule = parse(text, zone)
-    fires = upcoming(schedule, start, count)
+    fires = upcoming_fires(schedule, start, count)
     return [describe_fire(schedule, fire, before) for before, fire in zip([start, *fires], fires, strict=False)]
 
 
@@ -26,14 +26,17 @@ def shown(text: str, zone: str, after: str, count: int) -> list[Fire]:
             "2026-03-28T00:00:00+01:00",
             [
                 ("2026-03-28T02:30:00+01:00", False, None),
-                ("2026-03-29T03:00:00+02:00", True, Shift.AFTER_GAP),
+                ("2026-03-29T03:00:00+02:00", True, ClockChangeEffect.AFTER_GAP),
                 ("2026-03-30T02:30:00+02:00", False, None),
             ],
         ),
         (
             "30 2 * * *",
             "2026-10-25T00:00:00+02:00",
-            [("2026-10-25T02:30:00+02:00", False, Shift.FIRST_OF_TWO), ("2026-10-26T02:30:00+01:00", True, None)],
+            [
+                ("2026-10-25T02:30:00+02:00", False, ClockChangeEffect.FIRST_OF_TWO),
+                ("2026-10-26T02:30:00+01:00", True, None),
+            ],
         ),
         (
             "30 * * * *",
@@ -67,11 +70,11 @@ def test_the_prefix_of_the_text_is_the_zone_shown():
 
 def test_without_a_fire_before_no_change_is_reported():
     schedule = parse("@daily", "Europe/Berlin")
-    (fire,) = upcoming(schedule, 1_795_219_200 * NS, 1)
+    (fire,) = upcoming_fires(schedule, 1_795_219_200 * NS, 1)
     assert describe_fire(schedule, fire).clock_changed is False
 
 
 def test_upcoming_stops_where_the_schedule_ends():
-    assert upcoming(parse("@at 2026-12-24T18:00:00Z"), 0, 5) == [1_798_135_200 * NS]
-    assert upcoming(parse("@manually"), 0, 5) == []
-    assert upcoming(parse("* * * * *"), 0, 0) == []
+    assert upcoming_fires(parse("@at 2026-12-24T18:00:00Z"), 0, 5) == [1_798_135_200 * NS]
+    assert upcoming_fires(parse("@manually"), 0, 5) == []
+    assert upcoming_fires(parse("* * * * *"), 0, 0) == []

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule import ScheduleError, parse, upcoming
-from dkronpy.core.schedule.rewriting import moved
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule import ScheduleError, parse, upcoming_fires
+from dkronpy.core.schedule.rewriting import move_schedule
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 
 MONDAY = parse_rfc3339("2027-01-04T00:00:00Z")
 
 
-def later(text: str, by: int, hash: Hash = Hash.INDEPENDENT) -> str:
+def later(text: str, by: int, hash: HashMethod = HashMethod.INDEPENDENT) -> str:
     """Move the first fire after MONDAY, and check that the following ones move as far."""
-    fires = upcoming(parse(text, "UTC", job="backup", hash=hash), MONDAY, 12)
-    new = moved(text, "UTC", fires[0], fires[0] + by, job="backup", hash=hash)
-    new_fires = upcoming(parse(new, "UTC", job="backup", hash=hash), fires[0] + by - 1, 12)
+    fires = upcoming_fires(parse(text, "UTC", job="backup", hash=hash), MONDAY, 12)
+    new = move_schedule(text, "UTC", fires[0], fires[0] + by, job="backup", hash=hash)
+    new_fires = upcoming_fires(parse(new, "UTC", job="backup", hash=hash), fires[0] + by - 1, 12)
     assert [each // SECOND for each in new_fires] == [(each + by) // SECOND for each in fires]
     return new
 
@@ -58,16 +58,16 @@ def test_all_fires_move_as_far(text: str, by: int, expected: str) -> None:
     assert later(text, by) == expected
 
 
-@pytest.mark.parametrize("hash", Hash)
+@pytest.mark.parametrize("hash", HashMethod)
 @pytest.mark.parametrize("text", ["H H * * *", "@h-weekly", "@daily", "~ 4 * * *", "1 2 3 * * 4", "RRULE:FREQ=HOURLY"])
 @pytest.mark.parametrize("by", [7 * SECOND, 67 * MINUTE])
-def test_values_that_come_from_the_name(text: str, hash: Hash, by: int) -> None:
+def test_values_that_come_from_the_name(text: str, hash: HashMethod, by: int) -> None:
     assert later(text, by, hash) != text
 
 
 def test_the_time_counts_on_the_clock_of_the_schedule() -> None:
     fire, to = parse_rfc3339("2027-03-28T01:00:00+01:00"), parse_rfc3339("2027-03-28T04:00:00+02:00")
-    assert moved("0 1 * * *", "Europe/Berlin", fire, to) == "0 4 * * *"
+    assert move_schedule("0 1 * * *", "Europe/Berlin", fire, to) == "0 4 * * *"
 
 
 @pytest.mark.parametrize(

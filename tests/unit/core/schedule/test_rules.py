@@ -14,10 +14,10 @@ from dateutil.rrule import rrulestr
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
-from dkronpy.core.schedule.hashing import crc
-from dkronpy.core.schedule.recurrence import Rule
+from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming_fires
+from dkronpy.core.schedule.hashing import dsari_crc
+from dkronpy.core.schedule.recurrence import IcalSchedule
 from tests.support.mentions import Mentions
 from tests.unit.core.schedule.test_oracles import RESTLESS, moments
 
@@ -93,7 +93,7 @@ def test_dateutil_agrees(rule, start, ahead):
 
 
 def fires_of(schedule: Schedule, after: datetime, count: int) -> list[datetime]:
-    fires = upcoming(schedule, int((after - EPOCH).total_seconds()) * NS, count)
+    fires = upcoming_fires(schedule, int((after - EPOCH).total_seconds()) * NS, count)
     return [EPOCH + timedelta(seconds=fire // NS) for fire in fires]
 
 
@@ -113,7 +113,7 @@ def test_fixed_times_on_every_clock(rule, moment):
     cron = parse(f"{start.second} {minutes} {hours} {days}", name)
     found = parse(text, name)
     after = (second - 2 * 86_400) * NS
-    assert upcoming(found, after, 8) == upcoming(cron, after, 8)
+    assert upcoming_fires(found, after, 8) == upcoming_fires(cron, after, 8)
     assert found.count(after, after + 5 * 86_400 * NS) == cron.count(after, after + 5 * 86_400 * NS)
 
 
@@ -124,15 +124,17 @@ def test_fixed_times_on_every_clock(rule, moment):
 def test_frequent_rules_follow_elapsed_time(pair, moment):
     name, second = moment
     after = max(second - 3600, 900_000_000) * NS  # derived starts are before 1998
-    assert upcoming(parse(f"RRULE:FREQ={pair[0]}", name), after, 200) == upcoming(parse(pair[1], name), after, 200)
+    assert upcoming_fires(parse(f"RRULE:FREQ={pair[0]}", name), after, 200) == upcoming_fires(
+        parse(pair[1], name), after, 200
+    )
 
 
 @pytest.mark.parametrize("row", [row for row in ROWS if row["schedule"].startswith("RRULE")], ids=str)
 def test_dsaris_own_times(row):
     """These don't depend on when dsari starts. Others, such as FREQ=WEEKLY without BYDAY, can't be compared."""
-    schedule = parse(row["schedule"], "UTC", job=row["job"], hash=Hash.DSARI)
-    shift = crc(row["job"]) * NS // 0xFFFF_FFFF
-    fires = upcoming(schedule, 1_795_219_200 * NS + shift, 5)
+    schedule = parse(row["schedule"], "UTC", job=row["job"], hash=HashMethod.DSARI)
+    shift = dsari_crc(row["job"]) * NS // 0xFFFF_FFFF
+    fires = upcoming_fires(schedule, 1_795_219_200 * NS + shift, 5)
     assert [(fire + 500) // 1000 for fire in fires] == [round(fire * 1_000_000) for fire in row["fires"]]
 
 
@@ -140,7 +142,7 @@ def local(
     text: str, zone: str = "Europe/Berlin", after: str = "2026-11-21T00:00:00+00:00", count: int = 3, job: str = "a"
 ):
     schedule = parse(text, zone, job=job)
-    fires = upcoming(schedule, int(datetime.fromisoformat(after).timestamp()) * NS, count)
+    fires = upcoming_fires(schedule, int(datetime.fromisoformat(after).timestamp()) * NS, count)
     return [schedule.zone.at(fire).strftime("%a %m-%d %H:%M:%S %z") for fire in fires]
 
 
@@ -205,7 +207,7 @@ def test_missing_parts_come_from_the_name_and_never_change():
 
 def test_monthly_rules_of_names_have_no_missing_month():
     for number in range(200):
-        fires = upcoming(parse("RRULE:FREQ=MONTHLY", "UTC", job=f"job-{number}"), 1_795_219_200 * NS, 12)
+        fires = upcoming_fires(parse("RRULE:FREQ=MONTHLY", "UTC", job=f"job-{number}"), 1_795_219_200 * NS, 12)
         assert {datetime.fromtimestamp(fire // NS, UTC).month for fire in fires} == set(range(1, 13))
 
 
@@ -251,7 +253,7 @@ def test_monthly_rules_of_names_have_no_missing_month():
 )  # fmt: skip
 def test_invalid(text, mend):
     if mend is None:
-        assert isinstance(parse(text), Rule)
+        assert isinstance(parse(text), IcalSchedule)
         return
     with pytest.raises(ScheduleError) as refusal:
         parse(text, "UTC", job="a")
@@ -266,7 +268,7 @@ line = st.builds(
 )
 
 
-@given(st.lists(line, min_size=1, max_size=4).map("\n".join), st.text(max_size=5), st.sampled_from(Hash))
+@given(st.lists(line, min_size=1, max_size=4).map("\n".join), st.text(max_size=5), st.sampled_from(HashMethod))
 def test_any_text_is_quickly_valid_or_rejected(text, job, hash):
     began = time.perf_counter()
     try:

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash, Job, ScheduleEntry
-from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.schedule import ScheduleError, describe_fire, env_at, upcoming
-from dkronpy.core.schedule.description import describe
+from dkronpy.core.model.job import HashMethod, Job, ScheduleEntry
+from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.schedule import ScheduleError, describe_fire, env_at, upcoming_fires
+from dkronpy.core.schedule.description import describe_schedule
 from dkronpy.core.values.units import SECOND
 
 NOW = 1_795_219_200 * SECOND
@@ -24,10 +24,10 @@ entries = st.builds(
 
 @given(st.lists(entries, min_size=1, max_size=4))
 def test_fires_of_all_schedules_are_fires_of_the_job(several):
-    whole = compiled(Job("a", 0, schedules=tuple(several), timezone="UTC"))
-    alone = [compiled(Job("a", 0, schedules=(entry,), timezone="UTC")) for entry in several]
-    fires = upcoming(whole, NOW, 60)
-    wanted = sorted({fire for one in alone for fire in upcoming(one, NOW, 60)})[:60]
+    whole = compile_schedule(Job("a", 0, schedules=tuple(several), timezone="UTC"))
+    alone = [compile_schedule(Job("a", 0, schedules=(entry,), timezone="UTC")) for entry in several]
+    fires = upcoming_fires(whole, NOW, 60)
+    wanted = sorted({fire for one in alone for fire in upcoming_fires(one, NOW, 60)})[:60]
     assert fires == wanted
     assert whole.count(NOW, fires[-1]) == 60
     for fire in fires:
@@ -39,11 +39,11 @@ def test_fires_of_all_schedules_are_fires_of_the_job(several):
 
 
 def test_spread_is_fixed_for_a_job_and_even():
-    plain = upcoming(compiled(Job("a", 0, schedule="0 * * * *", timezone="UTC")), NOW, 5)
+    plain = upcoming_fires(compile_schedule(Job("a", 0, schedule="0 * * * *", timezone="UTC")), NOW, 5)
     shifts = set()
     for number in range(300):
         job = Job(f"job-{number}", 0, schedule="0 * * * *", timezone="UTC", spread=600 * SECOND)
-        fires = upcoming(compiled(job), NOW, 6)
+        fires = upcoming_fires(compile_schedule(job), NOW, 6)
         (shift,) = {fire % (3600 * SECOND) for fire in fires}
         assert 0 <= shift < 600 * SECOND
         assert {fire - shift for fire in fires} >= set(plain[:4])
@@ -53,16 +53,16 @@ def test_spread_is_fixed_for_a_job_and_even():
 
 def test_a_fire_is_shown_on_the_clock_of_its_schedule():
     job = Job("a", 0, timezone="UTC", schedules=(ScheduleEntry("0 9 * * *", "Asia/Tokyo"), ScheduleEntry("0 1 * * *")))
-    schedule = compiled(job)
-    shown = [describe_fire(schedule, fire).local for fire in upcoming(schedule, NOW, 2)]
+    schedule = compile_schedule(job)
+    shown = [describe_fire(schedule, fire).local for fire in upcoming_fires(schedule, NOW, 2)]
     assert shown == ["2026-11-21T01:00:00+00:00", "2026-11-22T09:00:00+09:00"]
 
 
 def test_a_fire_with_its_own_grace_stands_alone():
     after = ScheduleEntry("@after 2027-01-01T00:00:00Z <PT1H")
-    assert compiled(Job("a", 0, schedules=(after,))).grace == 3600 * SECOND
+    assert compile_schedule(Job("a", 0, schedules=(after,))).grace == 3600 * SECOND
     with pytest.raises(ScheduleError) as refusal:
-        compiled(Job("a", 0, schedule="@daily", schedules=(after,)))
+        compile_schedule(Job("a", 0, schedule="@daily", schedules=(after,)))
     assert refusal.value.field == "schedules"
 
 
@@ -88,14 +88,14 @@ def test_a_fire_with_its_own_grace_stands_alone():
     ],
 )
 def test_in_words(text, words):
-    assert describe(text, "hello") == words
+    assert describe_schedule(text, "hello") == words
 
 
 def test_dsari_in_words():
-    words = describe("30 2 * * * *", "hello", Hash.DSARI)
+    words = describe_schedule("30 2 * * * *", "hello", HashMethod.DSARI)
     assert words == "Every second, at 30 minutes past the hour, between 02:00 and 02:59"
-    assert describe("@daily", "hello", Hash.DSARI) == "At 11:10:32"
+    assert describe_schedule("@daily", "hello", HashMethod.DSARI) == "At 11:10:32"
 
 
 def test_minutely_means_the_same_in_dsaris_format():
-    assert describe("@minutely", "hello", Hash.DSARI) == describe("@minutely", "hello")
+    assert describe_schedule("@minutely", "hello", HashMethod.DSARI) == describe_schedule("@minutely", "hello")

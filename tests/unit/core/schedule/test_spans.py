@@ -13,7 +13,7 @@ from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_spans
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.spans import holiday_days, parse_days
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zones import get_zone
 from tests.unit.core.schedule.test_oracles import RESTLESS, ZONES
 
 NS = 1_000_000_000
@@ -24,25 +24,25 @@ def at(text: str, name: str = "Europe/Berlin") -> int:
 
 
 def covers(calendar: Calendar, text: str) -> bool:
-    return any(span.until(at(text)) for span in calendar_spans(calendar, "Europe/Berlin"))
+    return any(span.covered_until(at(text)) for span in calendar_spans(calendar, "Europe/Berlin"))
 
 
 @given(st.sampled_from([*RESTLESS, *ZONES]), st.integers(200_000, 4_000_000_000), st.integers(0, 3))
 def test_days_are_those_of_the_clock(name, second, length):
     first = datetime.fromtimestamp(second, ZoneInfo(name)).date()
     last = first.fromordinal(first.toordinal() + length)
-    found = parse_days([f"{first}..{last}"], zone(name))
+    found = parse_days([f"{first}..{last}"], get_zone(name))
     for offset in range(-90_000, 500_000, 1800):
         time = max(second + offset, 0)
         local = datetime.fromtimestamp(time, ZoneInfo(name)).date()
-        until = found.until(time * NS)
+        until = found.covered_until(time * NS)
         assert (until is not None) == (first <= local <= last)
         if until is not None:
             assert (
                 datetime.fromtimestamp(until // NS - 1, ZoneInfo(name)).date() <= last or until <= time * NS + 7200 * NS
             )
             assert until > time * NS
-        change = found.change(time * NS)
+        change = found.next_change(time * NS)
         assert change is not None
         assert change > time * NS
 

@@ -10,11 +10,11 @@ from dateutil.rrule import MONTHLY, YEARLY, rrule, weekday
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Hash
+from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import parse
 from dkronpy.core.schedule.icalendar import parse_icalendar
-from dkronpy.core.schedule.years import DayParts, YearDays, year_days
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.years import DayParts, YearDays, matching_year_days
+from dkronpy.core.schedule.zones import get_zone
 from tests.conftest import FULL
 
 FIRST = 9972
@@ -45,7 +45,7 @@ def days(found: YearDays | None) -> set[date]:
     for year in range(FIRST, 10_000):
         start = date(year, 1, 1)
         leap, after = (int(date(y, 12, 31).timetuple().tm_yday == 366) for y in (year, year - 1))
-        mask = found.shapes[start.weekday() * 3 + (1 if leap else 2 if after else 0)]
+        mask = found.day_masks[start.weekday() * 3 + (1 if leap else 2 if after else 0)]
         result |= {date.fromordinal(start.toordinal() + day) for day in range(366) if mask >> day & 1}
     return result
 
@@ -82,7 +82,7 @@ PARTS = st.builds(
 @settings(max_examples=200 if FULL else 15)
 @given(PARTS)
 def test_dateutil_agrees(parts: DayParts) -> None:
-    assert days(year_days.__wrapped__(parts)) == expected(parts)
+    assert days(matching_year_days.__wrapped__(parts)) == expected(parts)
 
 
 def week(day: date, week_start: int) -> tuple[int, int]:
@@ -102,7 +102,7 @@ def test_weeks_follow_the_standard(week_start: int) -> None:
     """Not compared with dateutil, which puts the first days of a year into week 53 of a year with 52 weeks."""
     every = [date(FIRST, 1, 1) + timedelta(number) for number in range(365 * 27)]
     for number in (1, 2, 20, 51, 52, 53, -1):
-        found = days(year_days.__wrapped__(DayParts(weeks=(number,), week_start=week_start)))
+        found = days(matching_year_days.__wrapped__(DayParts(weeks=(number,), week_start=week_start)))
         for day in every:
             which, of = week(day, week_start)
             assert (day in found) is (number in (which, which - of - 1)), (number, day)
@@ -110,17 +110,17 @@ def test_weeks_follow_the_standard(week_start: int) -> None:
 
 def test_weekdays_with_and_without_a_number() -> None:
     """Not compared with dateutil, which requires a day to match both, and finds none."""
-    found = days(year_days(DayParts(weekdays=((0, 1), (1, 0)), by_month=True)))
+    found = days(matching_year_days(DayParts(weekdays=((0, 1), (1, 0)), by_month=True)))
     every = [date(FIRST, 1, 1) + timedelta(number) for number in range(365 * 27)]
     assert all((day in found) is (day.weekday() == 1 or (day.weekday() == 0 and day.day <= 7)) for day in every)
 
 
 @pytest.mark.parametrize(("nth", "count"), [(53, 5), (-53, 5), (5, 28), (6, 28)])
 def test_the_last_weekdays_of_a_year_that_not_every_year_has(nth: int, count: int) -> None:
-    found = days(year_days.__wrapped__(DayParts(weekdays=((0, nth),))))
+    found = days(matching_year_days.__wrapped__(DayParts(weekdays=((0, nth),))))
     assert len(found) == count
     assert all(day.weekday() == 0 for day in found)
-    assert year_days(DayParts(weekdays=((0, nth),), by_month=True)) is None or nth == 5
+    assert matching_year_days(DayParts(weekdays=((0, nth),), by_month=True)) is None or nth == 5
 
 
 def cost(text: str) -> float:
@@ -149,8 +149,10 @@ def test_a_rule_is_parsed_quickly() -> None:
 )
 def test_the_end_of_a_count_does_not_change(rule: str) -> None:
     start = "DTSTART:20270115T080003Z"
-    one = parse_icalendar.__wrapped__(f"{start} RRULE:FREQ={rule};COUNT=50", zone("UTC"), "a", Hash.INDEPENDENT)
-    free = parse_icalendar.__wrapped__(f"{start} RRULE:FREQ={rule}", zone("UTC"), "a", Hash.INDEPENDENT)
+    one = parse_icalendar.__wrapped__(
+        f"{start} RRULE:FREQ={rule};COUNT=50", get_zone("UTC"), "a", HashMethod.INDEPENDENT
+    )
+    free = parse_icalendar.__wrapped__(f"{start} RRULE:FREQ={rule}", get_zone("UTC"), "a", HashMethod.INDEPENDENT)
     times: list[int] = []
     time = 0
     for _ in range(50):

@@ -8,7 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.values.units import format_duration, parse_duration, parse_period, parse_with_unit, show_span
+from dkronpy.core.values.units import (
+    format_approximate_duration,
+    format_duration,
+    parse_duration,
+    parse_duration_with_unit,
+    parse_period,
+)
 
 
 @pytest.mark.parametrize(
@@ -55,7 +61,7 @@ def test_parse(text, ns):
 def test_only_periods_have_years(text, days):
     assert parse_period(text) == parse_duration(f"{days}d")
     with pytest.raises(ValueError, match="write days"):
-        parse_with_unit(text)
+        parse_duration_with_unit(text)
 
 
 @pytest.mark.parametrize(
@@ -87,10 +93,10 @@ def test_rejects_invalid_durations(text, mend):
 
 
 def test_some_durations_need_a_unit() -> None:
-    assert (parse_with_unit("0"), parse_with_unit("90d")) == (0, 7_776_000_000_000_000)
+    assert (parse_duration_with_unit("0"), parse_duration_with_unit("90d")) == (0, 7_776_000_000_000_000)
     for text, fix in (("90", "write 90s, 90m, 90h or 90d"), ("22:30:00", "a time of day")):
         with pytest.raises(ValueError, match=fix):
-            parse_with_unit(text)
+            parse_duration_with_unit(text)
 
 
 @pytest.mark.parametrize(
@@ -148,4 +154,4 @@ def test_any_text_gives_a_duration_or_a_value_error(text):
     ],
 )
 def test_span(seconds: float, text: str) -> None:
-    assert show_span(seconds) == text
+    assert format_approximate_duration(seconds) == text

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.values.environment import as_env, environment_text, parse_environment
-from dkronpy.util.files.documents import parse_one
+from dkronpy.core.values.environment import as_env, format_environment, parse_environment
+from dkronpy.util.files.documents import parse_single_document
 
 
 @pytest.mark.parametrize(
@@ -28,8 +28,8 @@ from dkronpy.util.files.documents import parse_one
     ],
 )
 def test_an_environment_can_be_an_object_a_list_or_text(written: str) -> None:
-    value = parse_one(f"env: {written}")["env"]
-    assert parse_environment(environment_text(value)) == {"A": "1", "B": "2.50"}
+    value = parse_single_document(f"env: {written}")["env"]
+    assert parse_environment(format_environment(value)) == {"A": "1", "B": "2.50"}
     assert {name: str(text) for name, text in as_env(value).items()} == {"A": "1", "B": "2.50"}
 
 
@@ -45,7 +45,7 @@ def test_an_environment_can_be_an_object_a_list_or_text(written: str) -> None:
     ],
 )
 def test_other_texts_stay_as_they_are(text: str) -> None:
-    assert environment_text(text) == text
+    assert format_environment(text) == text
 
 
 @pytest.mark.parametrize(
@@ -62,18 +62,18 @@ def test_other_texts_stay_as_they_are(text: str) -> None:
 )
 def test_rejects_anything_else(value: Any, message: str) -> None:
     with pytest.raises(ValueError, match=message):
-        environment_text(value)
+        format_environment(value)
 
 
 def test_numbers_in_json_keep_their_text() -> None:
-    assert environment_text('{"A": 1.10}') == '{"A":"1.10"}'
-    assert environment_text('{"A": ') == '{"A": '
+    assert format_environment('{"A": 1.10}') == '{"A":"1.10"}'
+    assert format_environment('{"A": ') == '{"A": '
 
 
 @settings(max_examples=50)
 @given(st.text("AB=1,\n #\"'{}", max_size=20))
 def test_any_text_has_one_meaning(text: str) -> None:
     with contextlib.suppress(ValueError):
-        plain = environment_text(text)
-        assert environment_text(plain) == plain
+        plain = format_environment(text)
+        assert format_environment(plain) == plain
         assert as_env(text) == parse_environment(plain)

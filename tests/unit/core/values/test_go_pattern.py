@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.values.go_pattern import PatternError, found
+from dkronpy.core.values.go_pattern import PatternError, matches_go_pattern
 
 GO: list[tuple[str, str, bool | None]] = [
     ("", "", True),
@@ -91,9 +91,9 @@ GO: list[tuple[str, str, bool | None]] = [
 def test_patterns_match_as_in_go(expression: str, text: str, matches: bool | None) -> None:
     if matches is None:
         with pytest.raises(PatternError):
-            found(expression, text)
+            matches_go_pattern(expression, text)
     else:
-        assert found(expression, text) is matches
+        assert matches_go_pattern(expression, text) is matches
 
 
 @pytest.mark.parametrize(
@@ -102,14 +102,14 @@ def test_patterns_match_as_in_go(expression: str, text: str, matches: bool | Non
 )
 def test_a_pattern_that_is_too_large_or_invalid_is_rejected(expression: str) -> None:
     with pytest.raises(PatternError):
-        found(expression, "")
+        matches_go_pattern(expression, "")
 
 
 @pytest.mark.parametrize("expression", ["(a*)*b", "(a|aa)+$", "(a?){50}a{50}b", "(.*)(.*)(.*)x", "(((a*)*)*)*b"])
 def test_no_pattern_takes_long(expression: str) -> None:
     """Python's `re` would take years for each."""
     begun = time.process_time()
-    found(expression, "a" * 512)
+    matches_go_pattern(expression, "a" * 512)
     assert time.process_time() - begun < 1
 
 
@@ -121,10 +121,10 @@ repeats = st.sampled_from(["", "", "*", "+", "?", "{2}", "{1,3}", "{2,}"])
 def test_patterns_match_as_in_python(pieces: list[tuple[str, str]], text: str) -> None:
     """Only where they agree: in Python, $ also matches before a final line feed, and * can't repeat an assertion."""
     expression = "".join(part + ("" if part in ("^", "$", "\\b") else repeat) for part, repeat in pieces)
-    assert found(expression, text) is (re.search(expression, text) is not None)
+    assert matches_go_pattern(expression, text) is (re.search(expression, text) is not None)
 
 
 @given(st.text("()[]{}|*+?^$.\\abdwQEx-,:i<>P123", max_size=30), st.text("ab1", max_size=10))
 def test_every_pattern_matches_or_is_rejected(expression: str, text: str) -> None:
     with contextlib.suppress(PatternError):
-        found(expression, text)
+        matches_go_pattern(expression, text)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_rejects_invalid_times(text: str) -> None:
 
 @given(st.integers(0, 9_223_372_036_000_000_000))
 def test_round_trip(ns: int) -> None:
-    assert parse_rfc3339(rfc3339(ns)) == ns
+    assert parse_rfc3339(format_rfc3339(ns)) == ns
 
 
 @given(st.text(max_size=40))

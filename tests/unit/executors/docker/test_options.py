@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.executors.docker.executor import Docker
-from dkronpy.executors.docker.options import container
+from dkronpy.executors.docker.options import build_container_config
 from dkronpy.executors.found import read
 
 
 def asked(**config):
     options, problems = read("docker", Docker, {"image": "alpine", **config})
     assert not problems
-    return container(options, {"A": "1"}, {"dkron.job": "j"})
+    return build_container_config(options, {"A": "1"}, {"dkron.job": "j"})
 
 
 def test_dkrons_options():

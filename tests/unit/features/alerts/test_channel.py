@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.values.fields import SpecError, validated
-from dkronpy.features.alerts.messages.transports import Courier, courier_of
-from dkronpy.features.alerts.model.channel import Channel, record_in
-from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.features.alerts.messages.transports import ChannelTransport, transport_class
+from dkronpy.features.alerts.model.channel import Channel, field_record_type
+from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import (
+    find_omitted_secrets,
     join_secrets,
-    omitted,
     split_secrets,
     with_secrets,
     without_secrets,
@@ -41,7 +41,7 @@ CHANNELS: tuple[tuple[dict[str, Any], str], ...] = (
 
 @pytest.mark.parametrize(("fields", "target"), CHANNELS)
 def test_secrets_can_be_split_off_and_joined(fields: dict[str, Any], target: str) -> None:
-    channel = validated(Channel, fields)
+    channel = parse_document(Channel, fields)
     public, secrets = split_secrets(channel)
     assert "T0KEN" not in str(public)
     assert public.target == channel.target == target
@@ -51,26 +51,26 @@ def test_secrets_can_be_split_off_and_joined(fields: dict[str, Any], target: str
 
 @pytest.mark.parametrize(("fields", "_target"), CHANNELS)
 def test_omitted_secrets_are_kept(fields: dict[str, Any], _target: str) -> None:
-    channel = validated(Channel, fields)
+    channel = parse_document(Channel, fields)
     _, secrets = split_secrets(channel)
-    written = without_secrets(channel.document())
+    written = without_secrets(channel.to_document())
     assert "T0KEN" not in str(written)
-    assert set(omitted(written, secrets)) == set(secrets)
-    assert validated(Channel, with_secrets(written, secrets)) == channel
+    assert set(find_omitted_secrets(written, secrets)) == set(secrets)
+    assert parse_document(Channel, with_secrets(written, secrets)) == channel
     other = {"webhook": None, "mail": None, "apprise": "ntfy://topic"}
-    assert not omitted(other, secrets)
+    assert not find_omitted_secrets(other, secrets)
 
 
-@pytest.mark.parametrize("name", KINDS)
+@pytest.mark.parametrize("name", CHANNEL_KINDS)
 def test_a_kind_declares_all_its_fields_and_has_a_courier(name: str) -> None:
     """A field that is not declared can't be secret."""
-    record, paths = record_in(name), [entered.path for entered in KINDS[name].inputs]
+    record, paths = field_record_type(name), [entered.path for entered in CHANNEL_KINDS[name].inputs]
     if record is None:
         assert paths[0] == name
         assert set(paths) <= set(Channel.__struct_fields__)
     else:
         assert sorted(paths) == sorted(f"{name}.{field}" for field in record.__struct_fields__)
-    assert issubclass(courier_of(name), Courier)
+    assert issubclass(transport_class(name), ChannelTransport)
 
 
 def test_the_dashboard_has_the_kinds() -> None:
@@ -94,16 +94,16 @@ def test_the_dashboard_has_the_kinds() -> None:
 )
 def test_a_mistake_names_the_field_and_not_the_secret(fields: dict[str, Any], error: str) -> None:
     with pytest.raises(SpecError, match=error) as caught:
-        validated(Channel, fields)
+        parse_document(Channel, fields)
     assert "T0KEN" not in str(caught.value)
 
 
 @pytest.mark.parametrize("host", ["localhost", "smtp.example.com", "10.0.0.1", "::1", "fe80::1"])
 def test_mail_hosts(host: str) -> None:
-    validated(Channel, {"mail": {"to": "a@b", "host": host}})
+    parse_document(Channel, {"mail": {"to": "a@b", "host": host}})
 
 
 @pytest.mark.parametrize("host", ["a:25", "smtp://a", "a b", "a\n", ":" * 1000 + "x", "[::1]:25"])
 def test_what_is_not_a_mail_host(host: str) -> None:
     with pytest.raises(SpecError, match=r"mail\.host"):
-        validated(Channel, {"mail": {"to": "a@b", "host": host}})
+        parse_document(Channel, {"mail": {"to": "a@b", "host": host}})

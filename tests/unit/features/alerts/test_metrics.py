@@ -8,16 +8,17 @@ import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.outage import Flapping, Notify, Outage, Problem, Urgency
+from dkronpy.core.model.outage import Flapping, NotifySettings, Outage, OutageKind, Urgency
 from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.features.alerts import metrics
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.store.contract import Event
+from dkronpy.storage.store.contract import StoreEvent
 from tests.support.storage.memory_store import MemoryStore
 
 NOW = 1_700_000_000_000_000_000
@@ -30,22 +31,26 @@ class Cluster:
     def __init__(self) -> None:
         self.mirror = Mirror(MemoryStore(), Keys("dkron", FEATURE_KINDS))
 
-    def fails(self, name: str, notify: Notify | None = None, flapping: Flapping | None = None, **fields: Any) -> None:
-        outage = Outage(**{"problem": Problem.FAILED, "since": SINCE, "due": SINCE, **fields})
-        self.job(Job(name, notify=notify or Notify()), JobState(outage=outage, flapping=flapping))
+    def fails(
+        self, name: str, notify: NotifySettings | None = None, flapping: Flapping | None = None, **fields: Any
+    ) -> None:
+        outage = Outage(**{"problem": OutageKind.FAILED, "since": SINCE, "due": SINCE, **fields})
+        self.job(Job(name, notify=notify or NotifySettings()), JobState(outage=outage, flapping=flapping))
 
     def job(self, job: Job, state: JobState) -> None:
         keys = self.mirror.keys
-        self.mirror._apply([Event(keys.job(job.name), encode(job), 1), Event(keys.state(job.name), encode(state), 1)])
+        self.mirror._apply(
+            [StoreEvent(keys.job(job.name), encode(job), 1), StoreEvent(keys.state(job.name), encode(state), 1)]
+        )
 
     def silence(self, **fields: Any) -> None:
         key = self.mirror.keys.of(SILENCES)(str(len(self.mirror.table(SILENCES))))
-        self.mirror._apply([Event(key, encode(Silence(**{"until": NOW + HOUR, **fields})), 1)])
+        self.mirror._apply([StoreEvent(key, encode(Silence(**{"until": NOW + HOUR, **fields})), 1)])
 
     def gauge(self, name: str) -> dict[str, float]:
         """Return the values of a gauge by its labels."""
         nodes = [Member(node, "", 1, {}) for node in ("n1", "n2")]
-        (gauge,) = (one for one in metrics.trouble_gauges(self.mirror, nodes, NOW) if one.name == f"dkron_{name}")
+        (gauge,) = (one for one in metrics.job_health_gauges(self.mirror, nodes, NOW) if one.name == f"dkron_{name}")
         return {" ".join(sample.labels.values()): sample.value for sample in gauge.samples}
 
 
@@ -56,9 +61,9 @@ def cluster() -> Cluster:
 
 def test_a_job_is_broken_until_it_works_again(cluster: Cluster) -> None:
     cluster.fails("backup")
-    cluster.fails("payroll", Notify(level=Urgency.URGENT), problem=Problem.MISSED)
+    cluster.fails("payroll", NotifySettings(level=Urgency.URGENT), problem=OutageKind.MISSED)
     cluster.fails("mended", ended=NOW)
-    cluster.fails("odd", problem=Problem.UNUSUAL)
+    cluster.fails("odd", problem=OutageKind.UNUSUAL)
     assert cluster.gauge("job_broken_seconds") == {"backup normal failed": 600, "payroll urgent missed": 600}
 
 
@@ -68,12 +73,12 @@ def test_a_job_is_broken_until_it_works_again(cluster: Cluster) -> None:
 def test_a_job_says_after_how_many_failures_it_is_broken(
     cluster: Cluster, after: str, count: int, broken: bool
 ) -> None:
-    cluster.fails("backup", Notify(after=after), count=count)
+    cluster.fails("backup", NotifySettings(after=after), count=count)
     assert bool(cluster.gauge("job_broken_seconds")) is broken
 
 
 def test_a_run_that_hangs_counts_at_once(cluster: Cluster) -> None:
-    cluster.fails("backup", Notify(after="3"), problem=Problem.LONG)
+    cluster.fails("backup", NotifySettings(after="3"), problem=OutageKind.LONG)
     assert cluster.gauge("job_broken_seconds") == {"backup normal long": 600}
 
 
@@ -105,9 +110,9 @@ def test_only_silences_that_apply_now_to_all_channels_count(cluster: Cluster) ->
 
 
 def test_of_too_many_jobs_the_important_ones_are_exported(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(metrics, "MAX_JOBS", 2)
+    monkeypatch.setattr(metrics, "MAX_EXPORTED_JOBS", 2)
     for name in ("a", "b", "c"):
         cluster.fails(name)
-    cluster.fails("z", Notify(level=Urgency.URGENT))
+    cluster.fails("z", NotifySettings(level=Urgency.URGENT))
     cluster.silence(jobs=("a",))
     assert cluster.gauge("job_broken_seconds").keys() == {"z urgent failed", "b normal failed"}

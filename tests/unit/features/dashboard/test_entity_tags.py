@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.base.requests import names
+from dkronpy.api.base.requests import matches_etag
 
 
 @pytest.mark.parametrize(
@@ -26,4 +26,4 @@ from dkronpy.api.base.requests import names
     ],
 )
 def test_names_a_tag(header: str, found: bool) -> None:
-    assert names(header, '"9"') is found
+    assert matches_etag(header, '"9"') is found

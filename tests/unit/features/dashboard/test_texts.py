@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.api.runs.explain_words import Verdict
+from dkronpy.api.runs.explain_words import FireVerdict
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
 from dkronpy.core.model.runs.execution import Reason, State, Trigger
-from dkronpy.core.options.executors import BUILT_IN, EXTERNAL
-from dkronpy.core.values.document import written_fields
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
+from dkronpy.core.values.document import writable_fields
 from dkronpy.features import dashboard
-from dkronpy.features.migration.api.moves import Side
-from dkronpy.features.migration.compare.assessing import ComparisonStatus
-from dkronpy.features.migration.model.move import OldScheduler
+from dkronpy.features.migration.api.cutovers import MigrationSide
+from dkronpy.features.migration.compare.assessment import ComparisonStatus
+from dkronpy.features.migration.model.migration import OldScheduler
 
 STATIC = Path(dashboard.__file__).with_name("static")
 
@@ -40,11 +40,11 @@ def keys(file: str, name: str) -> set[str]:
         ("parts/state.js", "STATES", set(State)),
         ("parts/state.js", "REASONS", set(Reason)),
         ("parts/state.js", "TRIGGERS", set(Trigger)),
-        ("views/job/explain.js", "VERDICTS", set(Verdict)),
+        ("views/job/explain.js", "VERDICTS", set(FireVerdict)),
         ("views/job/summary.js", "OVERLAPS", set(Concurrency)),
         ("views/compare/parts.js", "STANDINGS", set(ComparisonStatus)),
         ("views/compare/parts.js", "SCHEDULERS", set(OldScheduler)),
-        ("views/compare/parts.js", "SIDES", set(Side)),
+        ("views/compare/parts.js", "SIDES", set(MigrationSide)),
     ],
 )
 def test_every_value_has_a_text(file: str, name: str, values: set[str]) -> None:
@@ -65,13 +65,13 @@ def test_choices_of_the_form_match_the_model() -> None:
 
 
 def test_the_form_has_fields_for_what_every_node_can_run() -> None:
-    assert keys("views/editor/fields.js", "EXECUTORS") == {*BUILT_IN, EXTERNAL}
+    assert keys("views/editor/fields.js", "EXECUTORS") == {*BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR}
 
 
 def test_fields_of_the_form_match_jobs() -> None:
     text = (STATIC / "views/editor/fields.js").read_text()
     paths = {path.split(".")[0] for path in re.findall(r"path: '([\w.]+)'", text)}
-    assert paths <= {field.name for field in written_fields(Job)}
+    assert paths <= {field.name for field in writable_fields(Job)}
 
 
 def test_modules_are_small_and_have_licences() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.features.drill.service import supervisor
+from dkronpy.features.drill.service import detect_supervisor
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ from dkronpy.features.drill.service import supervisor
     ],
 )
 def test_the_supervisor_is_recognised(variable: str, parent: str, expected: str) -> None:
-    assert supervisor({variable: "1"}, parent) == expected
+    assert detect_supervisor({variable: "1"}, parent) == expected

@@ -11,7 +11,7 @@ import pytest
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.drill.verdict import Evidence, Mishap, judge, silence
+from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, find_anomalies, longest_gap
 
 ONE_NODE, EVERY_NODE = Job("a", tags={"server": "true:1"}), Job("a")
 FIRE = 100 * SECOND
@@ -27,8 +27,8 @@ def unstarted(state: State, **fields: Any) -> Execution:
 
 
 def told(*executions: Execution, job: Job = ONE_NODE, noted: Sequence[str] = ()) -> list[tuple[str, str, bool]]:
-    findings = judge(Evidence(job, [FIRE], executions, 100, [(FIRE, node) for node in noted]))
-    return [(finding.mishap, finding.detail, finding.open) for finding in findings]
+    findings = find_anomalies(DrillEvidence(job, [FIRE], executions, 100, [(FIRE, node) for node in noted]))
+    return [(finding.anomaly, finding.detail, finding.may_still_start) for finding in findings]
 
 
 def test_one_start_on_time_is_no_finding() -> None:
@@ -79,22 +79,28 @@ def test_a_fire_is_missed_on_the_node_that_was_away() -> None:
     assert re.search(r"ran on s2.*s1 was away", detail)
 
 
-@pytest.mark.parametrize(("state", "mishap"), [(State.MISSED, Mishap.MISSED), (State.SKIPPED, Mishap.SKIPPED)])
-def test_one_record_stands_for_several_fires(state: State, mishap: Mishap) -> None:
+@pytest.mark.parametrize(
+    ("state", "mishap"), [(State.MISSED, FireAnomaly.MISSED), (State.SKIPPED, FireAnomaly.SKIPPED)]
+)
+def test_one_record_stands_for_several_fires(state: State, mishap: FireAnomaly) -> None:
     due = [FIRE, FIRE + SECOND, FIRE + 2 * SECOND]
     executions = [unstarted(state, last=due[1], count=2), ran(fire=due[2])]
-    findings = judge(Evidence(ONE_NODE, due, executions, 100))
-    assert [(one.mishap, one.fire, one.open) for one in findings] == [(mishap, fire, False) for fire in due[:2]]
+    findings = find_anomalies(DrillEvidence(ONE_NODE, due, executions, 100))
+    assert [(one.anomaly, one.fire, one.may_still_start) for one in findings] == [
+        (mishap, fire, False) for fire in due[:2]
+    ]
 
 
 @pytest.mark.parametrize(("kept", "missed"), [(1, [102]), (2, [100, 102])])
 def test_what_retention_may_have_deleted_is_not_missed(kept: int, missed: list[int]) -> None:
     due = [FIRE, FIRE + SECOND, FIRE + 2 * SECOND]
-    assert [one.fire // SECOND for one in judge(Evidence(ONE_NODE, due, [ran(fire=due[1])], kept))] == missed
+    assert [
+        one.fire // SECOND for one in find_anomalies(DrillEvidence(ONE_NODE, due, [ran(fire=due[1])], kept))
+    ] == missed
 
 
 @pytest.mark.parametrize(
     ("starts", "longest"), [([11, 12, 16, 17, 19, 21, 29], 4), ([11, 12, 25], 13), ([11, 12], 18), ([5], 20)]
 )
 def test_a_silence_counts_in_full_if_it_begins_during_the_drill(starts: list[int], longest: int) -> None:
-    assert silence(starts, since=10, until=20, now=30) == longest
+    assert longest_gap(starts, since=10, until=20, now=30) == longest

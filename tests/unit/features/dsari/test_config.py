@@ -12,14 +12,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.model.job import Concurrency, Hash, Job
-from dkronpy.core.options.executors import parse as parse_executor
+from dkronpy.core.model.job import Concurrency, HashMethod, Job
+from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.schedule.hashing import earlier_weekday
-from dkronpy.features.dsari.config import parse
-from dkronpy.features.dsari.config_files import default_directory, read, signature
-from dkronpy.features.dsari.jobs import load
-from dkronpy.features.dsari.values import InvalidConfig
+from dkronpy.core.schedule.hashing import weekday_change_note
+from dkronpy.features.dsari.config import parse_config
+from dkronpy.features.dsari.config_files import default_directory, directory_signature, read_config_files
+from dkronpy.features.dsari.jobs import load_job_directory
+from dkronpy.features.dsari.values import DsariConfigError
 from tests.support.mentions import Mentions, each_mentions
 
 Files = dict[str, str | dict[str, Any]]
@@ -34,7 +34,7 @@ def write(directory: Path, files: Files) -> Path:
 
 
 def jobs_of(directory: Path) -> dict[str, Job]:
-    return load(directory, source="/dir", now=0).jobs
+    return load_job_directory(directory, source="/dir", now=0).jobs
 
 
 def jobs(tmp_path: Path, config: str | dict[str, Any]) -> dict[str, Job]:
@@ -42,26 +42,29 @@ def jobs(tmp_path: Path, config: str | dict[str, Any]) -> dict[str, Job]:
 
 
 def shell(job: Job) -> ShellConfig:
-    config = parse_executor(job.executor, job.executor_config)
+    config = parse_executor_config(job.executor, job.executor_config)
     assert isinstance(config, ShellConfig)
     return config
 
 
 def problems_of(tmp_path: Path, files: Files) -> list[str]:
-    with pytest.raises(InvalidConfig) as caught:
+    with pytest.raises(DsariConfigError) as caught:
         jobs_of(write(tmp_path, files))
     return [str(problem) for problem in caught.value.problems]
 
 
 def warnings(tmp_path: Path, config: str) -> list[str]:
-    return [str(warning) for warning in load(write(tmp_path, {"dsari.yaml": config}), source="", now=0).warnings]
+    return [
+        str(warning)
+        for warning in load_job_directory(write(tmp_path, {"dsari.yaml": config}), source="", now=0).warnings
+    ]
 
 
 def test_a_shadow_stays_one_until_the_directory_says_otherwise(tmp_path: Path) -> None:
     stored: list[Job] = []
     for extra, shadow in (("{shadow: true}", True), ("{}", True), ("{shadow: false}", False)):
         write(tmp_path, {"dsari.yaml": f"jobs: {{a: {{command: [date], dkron: {extra}}}}}"})
-        stored = [*load(tmp_path, source="/dir", now=0, stored=stored).jobs.values()]
+        stored = [*load_job_directory(tmp_path, source="/dir", now=0, stored=stored).jobs.values()]
         assert [job.shadow for job in stored] == [shadow]
 
 
@@ -83,7 +86,7 @@ def test_files_are_merged_as_dsari_does(tmp_path: Path):
             "config.d/empty.yaml": "# nothing yet",
         },
     )
-    merged = read(tmp_path)
+    merged = read_config_files(tmp_path)
     assert merged.files == (
         *(
             "dsari.yaml",
@@ -108,8 +111,8 @@ def test_files_are_merged_as_dsari_does(tmp_path: Path):
             "b": {"command": "two words", "concurrent_runs": "yes"},
         },
     }
-    assert merged.places["jobs", "a"] == "config.d/00.json"
-    assert merged.places["jobs", "b"] == "config.d/30.yml"
+    assert merged.defining_files["jobs", "a"] == "config.d/00.json"
+    assert merged.defining_files["jobs", "b"] == "config.d/30.yml"
     found = jobs_of(tmp_path)
     assert shell(found["a"]).argv == ("three", "3")
     assert shell(found["a"]).env == {"Z": "1", "X": "2", "Y": "1"}
@@ -129,10 +132,10 @@ def test_which_files_are_read(tmp_path: Path):
         },
     )
     (tmp_path / "config.d/.#b.yaml").symlink_to("me@host.123")
-    merged = read(tmp_path)
+    merged = read_config_files(tmp_path)
     assert merged.files == ("dsari.yml", "config.d/b.yaml")
     assert each_mentions(
-        parse(merged).warnings,
+        parse_config(merged).warnings,
         "config.d/b.yml: … b.yaml",
         "config.d/c.YAML: … rename … c.yaml",
         "config.d/d.json.txt: … rename … d.json",
@@ -149,7 +152,7 @@ def test_files_from_windows(tmp_path: Path, encoding: str, suffix: str):
 
 def test_config_d_can_be_elsewhere(tmp_path: Path):
     write(tmp_path, {"etc/dsari.json": {"config_d": "../more"}, "more/a.yaml": "jobs: {a: {command: a}}"})
-    merged = read(tmp_path / "etc")
+    merged = read_config_files(tmp_path / "etc")
     assert list(merged.values["jobs"]) == ["a"]
     assert "more/a.yaml" in merged.files[1]
 
@@ -157,23 +160,23 @@ def test_config_d_can_be_elsewhere(tmp_path: Path):
 def test_equal_directories_have_the_same_digest_on_every_server(tmp_path: Path):
     files: Files = {"dsari.yaml": "jobs: {a: {command: a}}", "config.d/b.yaml": "jobs: {b: {command: b}}"}
     one, other = write(tmp_path / "one", files), write(tmp_path / "other", files)
-    assert read(one).digest == read(other).digest
-    before = signature(one)
-    assert signature(one) == before
+    assert read_config_files(one).digest == read_config_files(other).digest
+    before = directory_signature(one)
+    assert directory_signature(one) == before
     (one / "daemon.log").write_text("a file that keeps changing must not hold up the others")
-    assert signature(one) == before
+    assert directory_signature(one) == before
     os.rename(one / "config.d/b.yaml", one / "config.d/c.yaml")
-    assert read(one).digest != read(other).digest
+    assert read_config_files(one).digest != read_config_files(other).digest
     os.utime(one / "config.d", ns=(0, 2**62))
-    assert read(one).newest == 2**62
-    assert signature(one) != before
+    assert read_config_files(one).modified_at == 2**62
+    assert directory_signature(one) != before
 
 
 def test_a_file_is_not_a_directory(tmp_path: Path):
     path = tmp_path / "dsari.yaml"
     path.write_text("jobs: {}")
-    with pytest.raises(InvalidConfig, match=r"dsari.yaml is a file.*directory"):
-        read(path)
+    with pytest.raises(DsariConfigError, match=r"dsari.yaml is a file.*directory"):
+        read_config_files(path)
 
 
 def test_the_default_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
@@ -213,7 +216,7 @@ def test_a_job_with_everything(tmp_path: Path):
     assert (job.displayname, job.hash_id, job.hash, job.source) == (
         "Nightly Report",
         "Nightly Report",
-        Hash.DSARI,
+        HashMethod.DSARI,
         "/dir",
     )
     assert (job.schedule, job.timezone) == ("H H(0-2) * * * 30", "Europe/Berlin")
@@ -231,7 +234,7 @@ def test_a_job_with_everything(tmp_path: Path):
     assert config.append_run
     assert config.jenkins_env
     assert job.executor_config["kill_on_shutdown"] == "true"
-    assert parse(read(tmp_path)).groups == {"db": 3, "unused": 1}
+    assert parse_config(read_config_files(tmp_path)).groups == {"db": 3, "unused": 1}
 
 
 def test_mailto_names_those_who_are_told(tmp_path: Path):
@@ -347,7 +350,7 @@ def test_names_are_text(tmp_path: Path):
     found = jobs(tmp_path, config)
     assert set(found) == {"2026", "on"}
     assert (found["2026"].concurrency_groups, shell(found["on"]).argv) == (("7",), ("true",))
-    assert parse(read(tmp_path)).groups == {"7": 3, "8": 1000}
+    assert parse_config(read_config_files(tmp_path)).groups == {"7": 3, "8": 1000}
 
 
 def test_job_groups(tmp_path: Path):
@@ -423,7 +426,7 @@ def test_another_weekday_than_with_some_croniters_gives_a_warning(tmp_path: Path
       Hello: {command: a, schedule: "@weekly"}
       own: {command: a, schedule: "@H-weekly", dkron: {hash: independent}}
     """
-    assert warnings(tmp_path, config) == [f"dsari.yaml: jobs.Hello.schedule: {earlier_weekday('@weekly', 'Hello')}"]
+    assert warnings(tmp_path, config) == [f"dsari.yaml: jobs.Hello.schedule: {weekday_change_note('@weekly', 'Hello')}"]
 
 
 def test_unknown_fields_of_dkronpy_give_a_warning(tmp_path: Path):
@@ -590,7 +593,7 @@ def test_any_value_is_valid_or_rejected(tmp_path: Path, config: dict[Any, Any]):
     import yaml
 
     write(tmp_path, {"dsari.yaml": yaml.safe_dump(config)})
-    with contextlib.suppress(InvalidConfig):
+    with contextlib.suppress(DsariConfigError):
         jobs_of(tmp_path)
 
 
@@ -598,5 +601,5 @@ def test_any_value_is_valid_or_rejected(tmp_path: Path, config: dict[Any, Any]):
 @given(st.binary(max_size=80), st.sampled_from(["dsari.yaml", "dsari.json"]))
 def test_any_file_is_valid_or_rejected(tmp_path: Path, content: bytes, name: str):
     (tmp_path / name).write_bytes(content)
-    with contextlib.suppress(InvalidConfig):
+    with contextlib.suppress(DsariConfigError):
         jobs_of(tmp_path)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.features.dsari.kinds import SOURCES
-from dkronpy.features.dsari.model import AHEAD, RELEASE_STEP, SourceRecord
+from dkronpy.features.dsari.model import RELEASE_OFFSET_NS, RELEASE_STEP_NS, SourceRecord
 
 NOW = 1_800_000_000 * 10**9
 
 
-@pytest.mark.parametrize("added", [0, AHEAD - RELEASE_STEP, AHEAD])
+@pytest.mark.parametrize("added", [0, RELEASE_OFFSET_NS - RELEASE_STEP_NS, RELEASE_OFFSET_NS])
 @pytest.mark.parametrize(("changed", "corrected"), [(NOW - 1, NOW - 1), (NOW + 1, NOW)])
 def test_only_a_time_in_the_future_is_corrected(added, changed, corrected):
     record = SourceRecord("digest", added + changed, NOW, "s1")

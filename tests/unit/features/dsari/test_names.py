@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import Job
-from dkronpy.features.dsari.config import parse
-from dkronpy.features.dsari.config_files import Merged
+from dkronpy.features.dsari.config import parse_config
+from dkronpy.features.dsari.config_files import MergedConfig
 from dkronpy.features.dsari.jobs import unique_names
 
 FAMILY = ["web-backup", "web.backup", "Web Backup", "web backup", "web-backup-2", "WEB.BACKUP", "web-backup-x"]
@@ -25,7 +25,7 @@ class Directory:
     def apply(self, originals: Iterable[str], **extra: str) -> dict[str, str]:
         """Define these jobs as a server does, and return their names here."""
         jobs = {name: {"command": "a", "dkron": extra} for name in originals}
-        names = unique_names(parse(Merged({"jobs": jobs}, (), "", 0, None)), self.stored.values())  # type: ignore[arg-type]
+        names = unique_names(parse_config(MergedConfig({"jobs": jobs}, (), "", 0, None)), self.stored.values())  # type: ignore[arg-type]
         for job in self.stored.values():
             self.stored[job.name] = msgspec.structs.replace(job, source="", removed_from="/dir")
         for original, name in names.items():

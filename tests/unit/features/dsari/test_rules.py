@@ -13,24 +13,24 @@ from dateutil.rrule import rrulestr
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.schedule import upcoming
+from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.schedule import upcoming_fires
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.dsari.jobs import Content, load
+from dkronpy.features.dsari.jobs import JobDirectoryContent, load_job_directory
 from dkronpy.features.migration.sources.dsari.importer import read_dsari
 
 NEW_YORK = "America/New_York"
 WINTER, SUMMER = datetime(2027, 1, 5, tzinfo=UTC), datetime(2027, 5, 5, tzinfo=UTC)
 
 
-def loaded(directory: Path, rule: str, timezone: str, *stored: Job) -> Content:
+def loaded(directory: Path, rule: str, timezone: str, *stored: Job) -> JobDirectoryContent:
     job = {"command": "true", "schedule": f"RRULE:FREQ={rule}", "schedule_timezone": timezone}
     (directory / "dsari.json").write_text(json.dumps({"jobs": {"nightly": job}}))
-    return load(directory, source="here", now=0, stored=stored)
+    return load_job_directory(directory, source="here", now=0, stored=stored)
 
 
 def fires(job: Job, after: datetime, count: int) -> list[datetime]:
-    times = upcoming(compiled(job), int(after.timestamp()) * SECOND, count)
+    times = upcoming_fires(compile_schedule(job), int(after.timestamp()) * SECOND, count)
     return [datetime.fromtimestamp(time // SECOND, UTC) for time in times]
 
 

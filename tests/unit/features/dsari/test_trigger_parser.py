@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from dkronpy.core.model.requests import TriggerSpec, to_trigger
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.dsari.trigger_parser import TriggerFile, parse
+from dkronpy.features.dsari.trigger_parser import TriggerFile, parse_trigger_file
 from tests.support.mentions import Mentions, each_mentions
 
 WRITTEN = 1_795_000_000 * SECOND
@@ -25,7 +25,7 @@ def read(
     content: Any, suffix: str = ".json", *, timezone: str = "Europe/Berlin", now: int = WRITTEN + SECOND
 ) -> TriggerFile:
     text = content if isinstance(content, str) else json.dumps(content)
-    return parse(text.encode(), suffix, written_at=WRITTEN, now=now, timezone=timezone)
+    return parse_trigger_file(text.encode(), suffix, written_at=WRITTEN, now=now, timezone=timezone)
 
 
 def at(text: str) -> int:
@@ -108,7 +108,7 @@ def test_times(given_time: Any, expected: str) -> None:
     for suffix in (".json", ".yaml"):
         at = read({"schedule_time": given_time}, suffix)[0].at
         assert at is not None
-        assert rfc3339(at) == expected
+        assert format_rfc3339(at) == expected
 
 
 @pytest.mark.parametrize(
@@ -178,7 +178,7 @@ def test_misspelt_fields_are_kept_and_reported() -> None:
 def test_files_from_windows(encoding: str) -> None:
     for suffix in (".json", ".yaml"):
         content = '{"description":\r\n "für Müller"}\r\n'.encode(encoding)
-        assert parse(content, suffix, written_at=1, now=2, timezone="").spec.description == "für Müller"
+        assert parse_trigger_file(content, suffix, written_at=1, now=2, timezone="").spec.description == "für Müller"
 
 
 @pytest.mark.parametrize(
@@ -254,8 +254,8 @@ FIELDS = st.sampled_from(
 def check_any(content: bytes, suffix: str) -> None:
     """Check that the content gives a trigger that can be stored, or a SpecError."""
     try:
-        spec, data, _ = parse(content, suffix, written_at=WRITTEN, now=WRITTEN, timezone="Europe/Berlin")
-        record = to_trigger(spec, (), now=WRITTEN, by="", data=data, past=True)
+        spec, data, _ = parse_trigger_file(content, suffix, written_at=WRITTEN, now=WRITTEN, timezone="Europe/Berlin")
+        record = to_trigger(spec, (), now=WRITTEN, by="", data=data, allow_past=True)
     except SpecError:
         return
     assert record.at > 0

@@ -6,21 +6,21 @@ from itertools import permutations
 
 import pytest
 
-from dkronpy.features.migration.model.takeover import RaftLog, Takeover
+from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 
 
-def offered(logs: dict[str, RaftLog]) -> Takeover:
+def offered(logs: dict[str, RaftLogPosition]) -> DkronTakeoverState:
     """Return the state once these servers have started one after the other, and each has seen the others."""
-    state, started = Takeover(), {}
+    state, started = DkronTakeoverState(), {}
     for name, log in logs.items():
         started[name] = log
         for server in [*reversed(started)]:
-            state = state.offering(server, started[server], alone=False, used=False, now=1)
+            state = state.with_offer(server, started[server], alone=False, has_jobs=False, now=1)
     return state
 
 
-def log(index: int, voters: str, term: int = 2) -> RaftLog:
-    return RaftLog(term, index, tuple(voters))
+def log(index: int, voters: str, term: int = 2) -> RaftLogPosition:
+    return RaftLogPosition(term, index, tuple(voters))
 
 
 @pytest.mark.parametrize("name", ["a", "renamed"])
@@ -31,8 +31,8 @@ def test_a_single_server_does_not_wait(name: str) -> None:
 def test_a_minority_waits_and_says_for_whom() -> None:
     state = offered({"a": log(9, "abc")})
     assert not state.taker
-    assert "on b, c:" in state.progress()
-    assert "start a with --take-over=alone" in state.progress()
+    assert "on b, c:" in state.describe_progress()
+    assert "start a with --take-over=alone" in state.describe_progress()
 
 
 @pytest.mark.parametrize("order", ["ab", "ba"])
@@ -55,14 +55,14 @@ def test_renamed_servers_wait_for_as_many_logs_as_there_were_voters() -> None:
 
 def test_a_newer_log_does_not_interrupt_a_takeover() -> None:
     state = offered({"a": log(9, "abc"), "b": log(8, "abc")})
-    assert state.offering("c", log(10, "abc"), alone=False, used=True, now=1).taker == "a"
+    assert state.with_offer("c", log(10, "abc"), alone=False, has_jobs=True, now=1).taker == "a"
 
 
 def test_a_cluster_with_jobs_takes_nothing_over_even_after_they_are_deleted() -> None:
-    state = Takeover().offering("a", log(9, "a"), alone=True, used=True, now=7)
-    assert state == Takeover(ended=7)
-    assert state.offering("a", log(9, "a"), alone=True, used=False, now=8) == state
+    state = DkronTakeoverState().with_offer("a", log(9, "a"), alone=True, has_jobs=True, now=7)
+    assert state == DkronTakeoverState(ended=7)
+    assert state.with_offer("a", log(9, "a"), alone=True, has_jobs=False, now=8) == state
 
 
 def test_a_server_can_withdraw() -> None:
-    assert offered({"a": log(9, "a")}).without("a") == Takeover()
+    assert offered({"a": log(9, "a")}).without_offer("a") == DkronTakeoverState()

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.reports.processors.email import Provider
-from dkronpy.features.reports.processors.result import entry
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.reports.processors.email import MailProviderConfig
+from dkronpy.features.reports.processors.result import read_config_entry
 
 
 @pytest.fixture
@@ -34,7 +34,9 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 )
 async def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> None:
     (folder / f"dkron-processor-email.{suffix}").write_text(text)
-    assert await entry("email", "on", Provider) == Provider("h", 587, "0123", "1.10", subject_prefix="[X] ")
+    assert await read_config_entry("email", "on", MailProviderConfig) == MailProviderConfig(
+        "h", 587, "0123", "1.10", subject_prefix="[X] "
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,8 +54,8 @@ async def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> N
 )
 async def test_problems_show_no_secret(folder: Path, text: str, message: str) -> None:
     (folder / "dkron-processor-email.yml").write_text(text)
-    with pytest.raises(NotSent, match=message) as caught:
-        await entry("email", "a", Provider)
+    with pytest.raises(DeliveryError, match=message) as caught:
+        await read_config_entry("email", "a", MailProviderConfig)
     assert "s3cret" not in str(caught.value)
 
 
@@ -61,10 +63,10 @@ async def test_problems_show_no_secret(folder: Path, text: str, message: str) ->
 @given(st.binary(max_size=40) | st.text(alphabet="a: {}[]'\"&*!-\n\t1.", max_size=30).map(str.encode))
 async def test_any_content_gives_an_entry_or_an_error(folder: Path, content: bytes) -> None:
     (folder / "dkron-processor-email.yml").write_bytes(b"a: {host: h}\n" + content)
-    with contextlib.suppress(NotSent):
-        assert (await entry("email", "a", Provider)).host == "h"
+    with contextlib.suppress(DeliveryError):
+        assert (await read_config_entry("email", "a", MailProviderConfig)).host == "h"
 
 
 async def test_a_missing_file(folder: Path) -> None:
-    with pytest.raises(NotSent, match=r"no dkron-processor-email\.yml.*/etc/dkron"):
-        await entry("email", "a", Provider)
+    with pytest.raises(DeliveryError, match=r"no dkron-processor-email\.yml.*/etc/dkron"):
+        await read_config_entry("email", "a", MailProviderConfig)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.features.reports.receivers import render
-from dkronpy.features.reports.report import Report
+from dkronpy.features.reports.report import DkronReport
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 URL = "http://hooks.example/x"
@@ -25,7 +25,7 @@ outputs = st.text(st.characters(exclude_categories=["Cs"]))
 @example(output='{"a": "b&c=d+e%20"}\n\t\\')
 def test_a_form_for_slack(headers, output):
     template = 'payload={"text": "{{.Output}}", "channel": "#foo"}'
-    body, sent = render(template, headers, URL, Report(ENDED, output))
+    body, sent = render(template, headers, URL, DkronReport(ENDED, output))
     assert sent == FORM
     (payload,) = parse_qs(body.decode(), strict_parsing=True)["payload"]
     assert json.loads(payload) == {"text": output, "channel": "#foo"}
@@ -34,48 +34,48 @@ def test_a_form_for_slack(headers, output):
 @pytest.mark.parametrize("headers", [{}, JSON])
 @given(output=outputs)
 def test_json(headers, output):
-    body, sent = render('{"text":"{{.Output}}","ok":{{.Success}}}', headers, URL, Report(ENDED, output))
+    body, sent = render('{"text":"{{.Output}}","ok":{{.Success}}}', headers, URL, DkronReport(ENDED, output))
     assert json.loads(body) == {"text": output, "ok": True}
     assert sent == (headers or {"Content-Type": "application/json"})
 
 
 def test_json_that_begins_with_an_action():
     template = '{{if eq .Success "true"}}{"text":"{{.Output}}"}{{end}}'
-    assert json.loads(render(template, JSON, URL, Report(ENDED, 'a"\n'))[0]) == {"text": 'a"\n'}
+    assert json.loads(render(template, JSON, URL, DkronReport(ENDED, 'a"\n'))[0]) == {"text": 'a"\n'}
 
 
 @given(output=outputs)
 def test_a_form_without_json(output):
-    body, _ = render("job={{.JobName}}&output={{.Output}}", FORM, URL, Report(ENDED, output))
+    body, _ = render("job={{.JobName}}&output={{.Output}}", FORM, URL, DkronReport(ENDED, output))
     assert parse_qs(body.decode(), keep_blank_values=True) == {"job": ["backup"], "output": [output]}
 
 
 def test_nobody_is_mentioned_in_slack():
     body, _ = render(
-        '{"text":"{{.Output}}"}', {}, "https://hooks.slack.com/services/x", Report(ENDED, "a<b>&<!channel>")
+        '{"text":"{{.Output}}"}', {}, "https://hooks.slack.com/services/x", DkronReport(ENDED, "a<b>&<!channel>")
     )
     assert json.loads(body) == {"text": "a&lt;b&gt;&amp;&lt;!channel&gt;"}
 
 
 def test_nobody_is_mentioned_in_other_chats():
-    body, _ = render('{"text":"{{.Output}}"}', {}, URL, Report(ENDED, "<!channel> @all <b> me@here.org"))
+    body, _ = render('{"text":"{{.Output}}"}', {}, URL, DkronReport(ENDED, "<!channel> @all <b> me@here.org"))
     assert json.loads(body) == {"text": "<\u200b!channel> @\u200ball <b> me@here.org"}
 
 
 def test_plain_text_is_not_escaped():
-    body, sent = render("token\n{{ .JobName }}\n{{ .Output }}", {"X-Key": "a"}, URL, Report(ENDED, 'a"&\n'))
+    body, sent = render("token\n{{ .JobName }}\n{{ .Output }}", {"X-Key": "a"}, URL, DkronReport(ENDED, 'a"&\n'))
     assert (body, sent) == (b'token\nbackup\na"&\n', {"X-Key": "a"})
 
 
 @pytest.mark.parametrize(("error", "line"), [("", "exit status 3"), ("sh: not found", "sh: not found")])
 def test_the_output_of_a_failure_begins_with_its_reason(error, line):
     failed = Execution("backup", 1, 1, "n1", State.FAILED, exit_code=3, error=error)
-    assert render("{{.Output}}", {}, URL, Report(failed, "boom\n"))[0].decode() == f"{line}\nboom\n"
+    assert render("{{.Output}}", {}, URL, DkronReport(failed, "boom\n"))[0].decode() == f"{line}\nboom\n"
 
 
 def test_the_text_of_a_report():
     failed = Execution("backup", ENDED.group, 1, "n2", State.FAILED, started=10**9, finished=3 * 10**9)
-    body, _ = render("{{.Report}}", {}, URL, Report(ENDED, "done\n", [ENDED, failed], "s1"))
+    body, _ = render("{{.Report}}", {}, URL, DkronReport(ENDED, "done\n", [ENDED, failed], "s1"))
     assert body.decode() == (
         "Executed: backup\n"
         "Reporting node: s1\n"

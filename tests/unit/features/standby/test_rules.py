@@ -13,55 +13,57 @@ from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.standby import rules
 from dkronpy.features.standby.health import standby_faults
-from dkronpy.features.standby.model import Bulletin, Pairing, Promotion, Stance, gives_way, stood_down
-from dkronpy.features.standby.rules import Copied, Setback, Silence
+from dkronpy.features.standby.model import Pairing, PairingStatus, Promotion, SyncResponse, must_step_down, step_down
+from dkronpy.features.standby.rules import CopyResult, PeerDowntime, SyncFailure
 
 NOW = 1000 * SECOND
 MINUTE = 60 * SECOND
 EAST = Pairing("east")
 WEST = Pairing("west", "east", standby=True, copied=NOW - SECOND, decided=(5, "a"))
 ASKED = replace(WEST, asked=Promotion("ann"))
-SILENT, REFUSED = Setback("no answer", silent=True), Setback("wrong token")
+SILENT, REFUSED = SyncFailure("no answer", is_peer_down=True), SyncFailure("wrong token")
 
 
-def bulletin(pairing: Pairing, decided: tuple[int, str] = (7, "b")) -> Bulletin:
-    return Bulletin(Stance.of(pairing), pairing.standby and not pairing.pending, decided, NOW)
+def bulletin(pairing: Pairing, decided: tuple[int, str] = (7, "b")) -> SyncResponse:
+    return SyncResponse(PairingStatus.of(pairing), pairing.standby and not pairing.pending, decided, NOW)
 
 
 def test_a_planned_switch_waits_until_the_other_leader_has_stopped() -> None:
-    assert not gives_way(EAST, rules.claim(WEST, NOW))
-    claim = rules.claim(ASKED, NOW)
-    assert gives_way(EAST, claim)
-    east = stood_down(EAST, claim, [], NOW)
-    assert rules.wants_copy(ASKED, Stance.of(east))
-    waiting = rules.answered(ASKED, bulletin(east), Copied(), NOW)
+    assert not must_step_down(EAST, rules.status_to_send(WEST, NOW))
+    claim = rules.status_to_send(ASKED, NOW)
+    assert must_step_down(EAST, claim)
+    east = step_down(EAST, claim, [], NOW)
+    assert rules.should_copy(ASKED, PairingStatus.of(east))
+    waiting = rules.apply_response(ASKED, bulletin(east), CopyResult(), NOW)
     assert waiting.standby
 
     east = replace(east, pending=False)
-    assert rules.wants_copy(waiting, Stance.of(east))
-    west = rules.answered(waiting, bulletin(east, (9, "c")), Copied(), NOW)
+    assert rules.should_copy(waiting, PairingStatus.of(east))
+    west = rules.apply_response(waiting, bulletin(east, (9, "c")), CopyResult(), NOW)
     assert (west.standby, west.pending, west.unplanned, west.by, west.decided) == (False, True, False, "ann", (9, "c"))
-    assert rules.wants_copy(east, Stance.of(west))
-    assert gives_way(west, rules.claim(replace(east, asked=Promotion("ann")), 0)) is False, "east must learn the turn"
-    east = replace(rules.answered(east, bulletin(west), Copied(), NOW), asked=Promotion("ann"))
-    assert gives_way(west, rules.claim(east, 0)), "whatever its clock says"
+    assert rules.should_copy(east, PairingStatus.of(west))
+    assert must_step_down(west, rules.status_to_send(replace(east, asked=Promotion("ann")), 0)) is False, (
+        "east must learn the turn"
+    )
+    east = replace(rules.apply_response(east, bulletin(west), CopyResult(), NOW), asked=Promotion("ann"))
+    assert must_step_down(west, rules.status_to_send(east, 0)), "whatever its clock says"
 
 
 def test_no_cluster_gives_way_to_one_without_its_jobs() -> None:
-    assert not gives_way(EAST, rules.claim(replace(ASKED, other=""), NOW))
+    assert not must_step_down(EAST, rules.status_to_send(replace(ASKED, other=""), NOW))
 
 
 def test_a_standby_does_not_copy_another_standby() -> None:
     new = Pairing("east", standby=True)
-    assert not rules.wants_copy(ASKED, Stance.of(new))
-    assert "no job runs" in rules.answered(WEST, bulletin(new), None, NOW).trouble
-    assert not rules.answered(ASKED, bulletin(new), None, NOW).standby
+    assert not rules.should_copy(ASKED, PairingStatus.of(new))
+    assert "no job runs" in rules.apply_response(WEST, bulletin(new), None, NOW).trouble
+    assert not rules.apply_response(ASKED, bulletin(new), None, NOW).standby
 
 
 def test_if_both_schedule_the_one_that_took_over_stays() -> None:
-    west = rules.unanswered(WEST, SILENT, MINUTE, MINUTE, NOW)
-    assert gives_way(EAST, Stance.of(west))
-    assert not gives_way(west, Stance.of(EAST))
+    west = rules.apply_failure(WEST, SILENT, MINUTE, MINUTE, NOW)
+    assert must_step_down(EAST, PairingStatus.of(west))
+    assert not must_step_down(west, PairingStatus.of(EAST))
 
 
 @pytest.mark.parametrize(
@@ -72,36 +74,36 @@ def test_if_both_schedule_the_one_that_took_over_stays() -> None:
         (WEST, SILENT, 100 * MINUTE, 0, False),
         (replace(WEST, other=""), SILENT, 100 * MINUTE, MINUTE, False),
         (WEST, REFUSED, 0, MINUTE, False),
-        (ASKED, SILENT, rules.GRACE - 1, 0, False),
-        (ASKED, SILENT, rules.GRACE, 0, True),
+        (ASKED, SILENT, rules.PROMOTION_GRACE_NS - 1, 0, False),
+        (ASKED, SILENT, rules.PROMOTION_GRACE_NS, 0, True),
         (ASKED, REFUSED, 0, 0, False),
         (replace(WEST, asked=Promotion("ann", force=True)), REFUSED, 0, 0, True),
     ],
 )
 def test_takeovers_without_an_answer(
-    mine: Pairing, setback: Setback, silence: int, after: int, takes_over: bool
+    mine: Pairing, setback: SyncFailure, silence: int, after: int, takes_over: bool
 ) -> None:
-    new = rules.unanswered(mine, setback, silence, after, NOW)
+    new = rules.apply_failure(mine, setback, silence, after, NOW)
     assert (new.standby, new.unplanned) == (not takes_over, takes_over)
     assert (new.trouble, new.decided) == (setback.text, WEST.decided)
-    assert new.asked == (mine.asked if setback.silent and not takes_over else None)
+    assert new.asked == (mine.asked if setback.is_peer_down and not takes_over else None)
 
 
 def test_a_first_cluster_needs_no_settings() -> None:
-    assert rules.unanswered(EAST, rules.UNSET, 0, 0, NOW) == EAST
-    assert rules.unanswered(EAST, SILENT, MINUTE, MINUTE, NOW) == replace(EAST, trouble=SILENT.text)
+    assert rules.apply_failure(EAST, rules.NOT_CONFIGURED, 0, 0, NOW) == EAST
+    assert rules.apply_failure(EAST, SILENT, MINUTE, MINUTE, NOW) == replace(EAST, trouble=SILENT.text)
 
 
 def test_silence_only_counts_while_this_server_asks() -> None:
-    silence = Silence()
-    silence.note(NOW, silent=True)
-    assert silence.lasted == 0
-    silence.note(NOW + SECOND, silent=True)
-    silence.note(NOW + 60 * MINUTE, silent=True)
-    assert silence.lasted == SECOND + rules.LONGEST_ROUND
-    silence.note(NOW + 61 * MINUTE, silent=False)
-    silence.note(NOW + 62 * MINUTE, silent=True)
-    assert silence.lasted == 0
+    silence = PeerDowntime()
+    silence.record_attempt(NOW, is_peer_down=True)
+    assert silence.duration == 0
+    silence.record_attempt(NOW + SECOND, is_peer_down=True)
+    silence.record_attempt(NOW + 60 * MINUTE, is_peer_down=True)
+    assert silence.duration == SECOND + rules.MAX_COUNTED_GAP_NS
+    silence.record_attempt(NOW + 61 * MINUTE, is_peer_down=False)
+    silence.record_attempt(NOW + 62 * MINUTE, is_peer_down=True)
+    assert silence.duration == 0
 
 
 @pytest.mark.parametrize(
@@ -114,19 +116,23 @@ def test_silence_only_counts_while_this_server_asks() -> None:
     ],
 )
 def test_objections(mine: Pairing, theirs: Pairing, words: str, silent: bool) -> None:
-    setback = rules.objection(mine, Stance.of(theirs))
+    setback = rules.find_mismatch(mine, PairingStatus.of(theirs))
     assert setback is not None
-    assert (words in setback.text, setback.silent) == (True, silent)
+    assert (words in setback.text, setback.is_peer_down) == (True, silent)
 
 
 def test_a_cluster_that_is_set_up_again_can_stand_by() -> None:
     west, rebuilt = replace(WEST, standby=False), Pairing("rebuilt", standby=True)
-    assert rules.objection(west, Stance.of(rebuilt)) is rules.objection(rebuilt, Stance.of(west)) is None
+    assert (
+        rules.find_mismatch(west, PairingStatus.of(rebuilt))
+        is rules.find_mismatch(rebuilt, PairingStatus.of(west))
+        is None
+    )
 
 
 def test_jobs_that_were_written_after_the_last_copy_are_noted() -> None:
     jobs = [Job("copied", since=WEST.copied), Job("late", since=WEST.copied + 1)]
-    assert stood_down(EAST, Stance.of(WEST), jobs, NOW).unseen == ("late",)
+    assert step_down(EAST, PairingStatus.of(WEST), jobs, NOW).unseen == ("late",)
 
 
 def test_the_position_leaves_out_a_backlog_and_never_goes_back() -> None:
@@ -136,11 +142,11 @@ def test_the_position_leaves_out_a_backlog_and_never_goes_back() -> None:
 
 
 def test_a_takeover_is_an_alarm_until_the_other_stands_by_and_people_know() -> None:
-    west = rules.unanswered(WEST, SILENT, MINUTE, MINUTE, NOW)
+    west = rules.apply_failure(WEST, SILENT, MINUTE, MINUTE, NOW)
     east = bulletin(replace(EAST, standby=True))
-    assert [*standby_faults(rules.unanswered(west, SILENT, MINUTE, MINUTE, 9 * NOW))] == ["standby/takeover"]
-    assert [*standby_faults(rules.answered(west, east, None, NOW + SECOND))] == ["standby/takeover"]
-    assert standby_faults(rules.answered(west, east, None, NOW + rules.NEWS)) == {}
+    assert [*standby_faults(rules.apply_failure(west, SILENT, MINUTE, MINUTE, 9 * NOW))] == ["standby/takeover"]
+    assert [*standby_faults(rules.apply_response(west, east, None, NOW + SECOND))] == ["standby/takeover"]
+    assert standby_faults(rules.apply_response(west, east, None, NOW + rules.MIN_TAKEOVER_ALARM_NS)) == {}
     assert [*standby_faults(replace(WEST, trouble="x", missing=("y",)))] == ["standby/link", "standby/missing"]
 
 
@@ -152,5 +158,5 @@ def test_jobs_that_would_run_differently_are_named() -> None:
         Job("off", tags={"role": "db"}, disabled=True),
         Job("shadow", tags={"role": "db"}, shadow=True),
     ]
-    (warning,) = rules.unfit(jobs, nodes)
+    (warning,) = rules.find_placement_problems(jobs, nodes)
     assert re.fullmatch(r"no node [^,]* db", warning)

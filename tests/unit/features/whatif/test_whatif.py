@@ -14,15 +14,15 @@ from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevisi
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.planner.timing.minutes import bursts
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.planner.timing.fires import compile_schedule
+from dkronpy.core.planner.timing.minutes import count_fires_by_interval
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
-from dkronpy.features.whatif.forecast import courses
-from dkronpy.features.whatif.forecast.absences import Absence, Fleet
-from dkronpy.features.whatif.forecast.courses import Effect, Example
-from dkronpy.features.whatif.forecast.prospect import BusyMinute, Prospect, Scenario
-from dkronpy.util.work import Work
+from dkronpy.features.whatif.forecast import fire_series
+from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
+from dkronpy.features.whatif.forecast.comparison import BusyMinute, Scenario, ScenarioComparison
+from dkronpy.features.whatif.forecast.fire_series import Effect, EffectExample
+from dkronpy.util.work import IncrementalWork
 
 HOUR, DAY = 60 * MINUTE, 1440 * MINUTE
 START = parse_rfc3339("2027-03-22T00:00:00Z")
@@ -36,7 +36,7 @@ def job(schedule: str, name: str = "a", **fields: Any) -> Job:
     return parse_job({"name": name, "schedule": schedule, "timezone": "UTC", "executor": "shell", **fields})
 
 
-def done(work: Work[T]) -> T:
+def done(work: IncrementalWork[T]) -> T:
     try:
         while True:
             next(work)
@@ -48,26 +48,26 @@ def prospect(
     old: Sequence[Job],
     new: Sequence[Job],
     length: int = 7 * DAY,
-    away: Sequence[Absence] = (),
+    away: Sequence[NodeAbsence] = (),
     calendars: Exclusions = NOTHING,
-) -> Prospect:
+) -> ScenarioComparison:
     before = Scenario({each.name: each for each in old}, NOTHING)
     after = Scenario({each.name: each for each in new}, calendars)
-    return Prospect(before, after, Fleet(NODES, (), away), START, START + length)
+    return ScenarioComparison(before, after, NodeAvailability(NODES, (), away), START, START + length)
 
 
 def effects(*arguments: Any, **more: Any) -> dict[str, int]:
-    changed = done(prospect(*arguments, **more).jobs(lambda: True))
+    changed = done(prospect(*arguments, **more).compare_jobs(lambda: True))
     return {effect.value: runs for each in changed for effect, runs in each.effects.counts.items()}
 
 
 def blackout(start: int, length: int) -> dict[str, str]:
-    return {"start": rfc3339(START + start), "end": rfc3339(START + start + length)}
+    return {"start": format_rfc3339(START + start), "end": format_rfc3339(START + start + length)}
 
 
 def fires(of: Job, length: int) -> list[int]:
     """Find the fires one by one."""
-    times, schedule = [START - 1], compiled(of)
+    times, schedule = [START - 1], compile_schedule(of)
     while (fire := NOTHING.next_fire(of, schedule, times[-1])) is not None and fire < START + length:
         times.append(fire)
     return times[1:]
@@ -105,10 +105,12 @@ def test_runs_come_go_and_move(old: Job, new: Job, expected: dict[str, int]) -> 
 
 
 def test_another_zone_moves_runs_further_after_its_clocks_change() -> None:
-    (changed,) = done(prospect([job("0 9 * * *")], [job("0 9 * * *", timezone="Europe/Berlin")]).jobs(lambda: True))
+    (changed,) = done(
+        prospect([job("0 9 * * *")], [job("0 9 * * *", timezone="Europe/Berlin")]).compare_jobs(lambda: True)
+    )
     assert (changed.before, changed.after, changed.effects.shifts) == (7, 7, (-2 * HOUR, -HOUR))
     first, *others = changed.effects.examples[Effect.MOVED]
-    assert (first, len(others)) == (Example(START + 9 * HOUR, Effect.MOVED, 1, START + 8 * HOUR), 2)
+    assert (first, len(others)) == (EffectExample(START + 9 * HOUR, Effect.MOVED, 1, START + 8 * HOUR), 2)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -127,7 +129,7 @@ def test_a_run_moves_to_the_fire_that_it_is_nearest_to(seed: int) -> None:
 def test_bursts_leave_out_what_is_excluded_within_a_minute(schedule: str) -> None:
     pauses = [blackout(70 * SECOND, 75 * SECOND), {"schedule": "25 */2 * * * *", "duration": "11s"}]
     dense, minutes = job(schedule, blackouts=pauses), Counter[int]()
-    for fire, runs in bursts(dense, compiled(dense), NOTHING, START, START + 590 * SECOND):
+    for fire, runs in count_fires_by_interval(dense, compile_schedule(dense), NOTHING, START, START + 590 * SECOND):
         minutes[fire // MINUTE] += runs
     assert minutes == Counter(fire // MINUTE for fire in fires(dense, 590 * SECOND))
 
@@ -135,13 +137,13 @@ def test_bursts_leave_out_what_is_excluded_within_a_minute(schedule: str) -> Non
 def test_a_calendar_concerns_jobs_that_have_not_changed() -> None:
     jobs = [job("0 2 * * *"), job("0 2 * * *", "b", timezone="Asia/Tokyo"), job("0 2 * * MON", "c")]
     record = CalendarRecord((CalendarRevision(0, calendar=Calendar(all_jobs=True, days=("03-24",))),))
-    changed = done(prospect(jobs, jobs, calendars=Exclusions({"freeze": record})).jobs(lambda: True))
-    gone = {each.name: [rfc3339(one.time) for one in each.effects.examples[Effect.REMOVED]] for each in changed}
+    changed = done(prospect(jobs, jobs, calendars=Exclusions({"freeze": record})).compare_jobs(lambda: True))
+    gone = {each.name: [format_rfc3339(one.time) for one in each.effects.examples[Effect.REMOVED]] for each in changed}
     assert gone == {"a": ["2027-03-24T02:00:00Z"], "b": ["2027-03-23T17:00:00Z"]}
 
 
-def away(start: int, end: int, *nodes: str) -> Absence:
-    return Absence(frozenset(nodes or ["app1"]), START + start, START + end)
+def away(start: int, end: int, *nodes: str) -> NodeAbsence:
+    return NodeAbsence(frozenset(nodes or ["app1"]), START + start, START + end)
 
 
 @pytest.mark.parametrize(
@@ -170,9 +172,9 @@ def test_absences_overlap_and_end_within_a_minute() -> None:
     jobs = [job("@every 1s", tags={"role": "app:1"})]
     absences = [away(10 * SECOND, 200 * SECOND), away(100 * SECOND, 150 * SECOND, "app2")]
     absences.append(away(150 * SECOND, 230 * SECOND, "app2"))
-    (changed,) = done(prospect(jobs, jobs, HOUR, absences).jobs(lambda: True))
+    (changed,) = done(prospect(jobs, jobs, HOUR, absences).compare_jobs(lambda: True))
     assert changed.effects.counts == {"elsewhere": 120, "no_node": 40, "waiting": 60}
-    waiting = Example(START + 140 * SECOND, Effect.WAITING, 60, START + 200 * SECOND)
+    waiting = EffectExample(START + 140 * SECOND, Effect.WAITING, 60, START + 200 * SECOND)
     assert changed.effects.examples[Effect.WAITING] == [waiting]
 
 
@@ -187,7 +189,7 @@ def test_dependents() -> None:
     ]
     old, new = [job("0 2 * * *"), job("", "deleted", parent_job="other")], [job("0 3 * * *")]
     asked = prospect([*same, *old], [*same, *new], away=[away(0, DAY)])
-    assert done(asked.dependents(done(asked.jobs(lambda: True)))) == [
+    assert done(asked.find_affected_dependents(done(asked.compare_jobs(lambda: True)))) == [
         ("child", ["a"], False, "fewer_nodes"),
         ("cousin", [], False, "fewer_nodes"),
         ("deleted", [], True, None),
@@ -199,8 +201,8 @@ def test_dependents() -> None:
 def test_the_busiest_minutes_count_all_jobs() -> None:
     same = [job("0 2 * * *", "b"), job("0 2 * * *", "c"), job("*/30 0 3 * * TUE", "d")]
     asked = prospect([*same, job("0 2 * * *")], [*same, job("0 3 * * *")])
-    done(asked.jobs(lambda: True))
-    end, before, after = done(asked.busiest(2, lambda: True))
+    done(asked.compare_jobs(lambda: True))
+    end, before, after = done(asked.find_busiest_minutes(2, lambda: True))
     assert end == START + 7 * DAY
     assert before == [BusyMinute(START + 2 * HOUR, 3, 2), BusyMinute(START + DAY + 2 * HOUR, 3, 2)]
     assert after == [BusyMinute(START + DAY + 3 * HOUR, 2, 3), BusyMinute(START + 2 * HOUR, 3, 2)]
@@ -209,15 +211,15 @@ def test_the_busiest_minutes_count_all_jobs() -> None:
 def test_jobs_that_fire_alike_share_the_work() -> None:
     old, new = ([job(schedule, f"job{n}") for n in range(500)] for schedule in ("@every 1s", "@every 2s"))
     steps = count()
-    changed = done(prospect(old, new, HOUR).jobs(lambda: next(steps) <= 2 * 60))
+    changed = done(prospect(old, new, HOUR).compare_jobs(lambda: next(steps) <= 2 * 60))
     assert [(each.before, each.after) for each in changed] == [(3600, 1800)] * 500
 
 
 @pytest.mark.parametrize("limit", ["patience", "work"])
 def test_too_much_work_shortens_the_period(monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
     if limit == "work":
-        monkeypatch.setattr(courses, "MAX_COMPARED", 100)
+        monkeypatch.setattr(fire_series, "MAX_COMPARED_MINUTES", 100)
     asked, steps = prospect([job("@every 1s")], [job("@every 2s")]), count()
-    (changed,) = done(asked.jobs(lambda: limit == "work" or next(steps) <= 100))
+    (changed,) = done(asked.compare_jobs(lambda: limit == "work" or next(steps) <= 100))
     assert (asked.end, changed.before, changed.after) == (START + 50 * MINUTE, 3000, 1500)
     assert changed.effects.counts == {"removed": 1500}

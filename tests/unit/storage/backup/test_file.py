@@ -13,17 +13,27 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.model.runs.figures import Figures, JobFigures
-from dkronpy.storage.backup.file import BackupError, BackupWriter, Counted, Header, Line, Piece, Run, Value, read
-from dkronpy.util.files.kinds import BACKUP
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
+from dkronpy.storage.backup.file import (
+    BackupError,
+    BackupExecution,
+    BackupHeader,
+    BackupLine,
+    BackupOutput,
+    BackupStatistics,
+    BackupValue,
+    BackupWriter,
+    read_backup,
+)
+from dkronpy.util.files.kinds import BACKUP_PREFIX
 
-LINES: list[Line] = [
-    Header(1, "0.1.0", "2026-11-26T14:00:00Z", "etcd", "dkron", 7),
-    Value("jobs/größe", b'{"name":"gr\xc3\xb6\xc3\x9fe"}\n'),
-    Value("cursor", bytes(range(256))),
-    Run(Execution("größe", 5, 1, "n1", State.SUCCESS, finished=6, env={"A": "1"})),
-    Piece(OutputChunk("größe", 5, 1, "n1", 100, b"\xff\0\n")),
-    Counted(JobFigures("größe", 1, 0, Figures(0, 1, observed=1), None, b"\xff\0\n")),
+LINES: list[BackupLine] = [
+    BackupHeader(1, "0.1.0", "2026-11-26T14:00:00Z", "etcd", "dkron", 7),
+    BackupValue("jobs/größe", b'{"name":"gr\xc3\xb6\xc3\x9fe"}\n'),
+    BackupValue("cursor", bytes(range(256))),
+    BackupExecution(Execution("größe", 5, 1, "n1", State.SUCCESS, finished=6, env={"A": "1"})),
+    BackupOutput(OutputChunk("größe", 5, 1, "n1", 100, b"\xff\0\n")),
+    BackupStatistics(JobStatistics("größe", 1, 0, RunStatistics(0, 1, observed=1), None, b"\xff\0\n")),
 ]
 
 
@@ -38,7 +48,7 @@ def write(path: Path) -> None:
 def test_reads_what_was_written_and_only_the_owner_may_read(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     write(path)
-    assert list(read(path)) == LINES
+    assert list(read_backup(path)) == LINES
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert list(tmp_path.iterdir()) == [path]
 
@@ -48,7 +58,7 @@ def test_an_interrupted_backup_keeps_the_previous_one(tmp_path: Path) -> None:
     write(path)
     with BackupWriter(path) as writer:
         writer.write(LINES[0])
-    assert list(read(path)) == LINES
+    assert list(read_backup(path)) == LINES
     assert list(tmp_path.iterdir()) == [path]
 
 
@@ -60,13 +70,13 @@ def test_detects_any_damage(tmp_path: Path) -> None:
     for size in range(0, len(whole), 7):
         path.write_bytes(whole[:size])
         with pytest.raises(BackupError):
-            list(read(path))
+            list(read_backup(path))
     for _ in range(200):
         torn = bytearray(whole)
         torn[rng.randrange(10, len(whole))] ^= 1 << rng.randrange(8)
         path.write_bytes(torn)
         try:
-            assert list(read(path)) == LINES  # a gzip flag without effect
+            assert list(read_backup(path)) == LINES  # a gzip flag without effect
         except BackupError:
             continue
     text = gzip.decompress(whole)
@@ -81,7 +91,7 @@ def test_detects_any_damage(tmp_path: Path) -> None:
     ):
         path.write_bytes(gzip.compress(changed))
         with pytest.raises(BackupError):
-            list(read(path))
+            list(read_backup(path))
 
 
 def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
@@ -90,11 +100,11 @@ def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
     text = gzip.decompress(path.read_bytes())
     for copy in (text, b"\xef\xbb\xbf" + text):
         path.write_bytes(copy)
-        assert list(read(path)) == LINES
+        assert list(read_backup(path)) == LINES
     for size in range(0, len(text), 7):
         path.write_bytes(text[:size])
         with pytest.raises(BackupError):
-            list(read(path))
+            list(read_backup(path))
 
 
 @pytest.mark.parametrize(
@@ -111,16 +121,16 @@ def test_names_the_command_for_another_file(tmp_path: Path, content: bytes, mess
     path = tmp_path / "backup"
     path.write_bytes(content)
     with pytest.raises(BackupError, match=message):
-        list(read(path))
+        list(read_backup(path))
 
 
 @given(st.binary(max_size=60), st.booleans(), st.booleans())
 def test_any_content_gives_lines_or_an_error(content: bytes, begun: bool, packed: bool) -> None:
-    content = BACKUP + content if begun else content
+    content = BACKUP_PREFIX + content if begun else content
     with tempfile.NamedTemporaryFile() as file:
         Path(file.name).write_bytes(gzip.compress(content) if packed else content)
         with pytest.raises(BackupError):
-            list(read(Path(file.name)))
+            list(read_backup(Path(file.name)))
 
 
 def test_a_truncated_copy(tmp_path: Path) -> None:
@@ -128,7 +138,7 @@ def test_a_truncated_copy(tmp_path: Path) -> None:
     write(path)
     path.write_bytes(path.read_bytes()[:-30])
     with pytest.raises(BackupError, match=r"incomplete.*binary mode"):
-        list(read(path))
+        list(read_backup(path))
 
 
 def test_unreadable_and_unwritable_files(tmp_path: Path) -> None:
@@ -138,4 +148,4 @@ def test_unreadable_and_unwritable_files(tmp_path: Path) -> None:
     ):
         pass
     with pytest.raises(BackupError, match="No such file"):
-        list(read(tmp_path / "backup"))
+        list(read_backup(tmp_path / "backup"))

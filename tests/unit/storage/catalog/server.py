@@ -10,7 +10,7 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.job import Job
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.store.contract import Page
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
@@ -28,14 +28,14 @@ class CountingStore(MemoryStore):
 
 
 @asynccontextmanager
-async def server(data: MemoryData) -> AsyncGenerator[tuple[CountingStore, Mirror, Jobs]]:
+async def server(data: MemoryData) -> AsyncGenerator[tuple[CountingStore, Mirror, JobRecordWriter]]:
     store = CountingStore(data)
     await store.open()
     mirror = Mirror(store, KEYS)
     watching = asyncio.create_task(mirror.run())
     await mirror.loaded.wait()
     store.listings = 0
-    yield store, mirror, Jobs(store, mirror, lambda: NOW)
+    yield store, mirror, JobRecordWriter(store, mirror, lambda: NOW)
     watching.cancel()
     await asyncio.gather(watching, return_exceptions=True)
     await store.close()

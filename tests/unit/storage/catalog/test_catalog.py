@@ -8,15 +8,15 @@ from itertools import count
 
 import pytest
 
-from dkronpy.core.model.auth.activity import Action, ObjectKind
-from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.store.contract import Put
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryData
@@ -38,15 +38,15 @@ def keyring() -> list[bytes]:
 @pytest.fixture
 async def catalog(data: MemoryData, keyring: list[bytes]) -> AsyncIterator[Catalog]:
     async with server(data) as (store, mirror, _):
-        yield Catalog(store, mirror, MemoryHistory(), count(3600 * SECOND).__next__, Sealing(lambda: keyring))
+        yield Catalog(store, mirror, MemoryHistory(), count(3600 * SECOND).__next__, SecretCipher(lambda: keyring))
 
 
-def channels(catalog: Catalog) -> Channels:
-    return Channels(catalog.store, catalog.mirror, catalog.now, catalog.sealing)
+def channels(catalog: Catalog) -> ChannelWriter:
+    return ChannelWriter(catalog.store, catalog.mirror, catalog.now, catalog.cipher)
 
 
 def audited(catalog: Catalog) -> list[str]:
-    entries = (entry.value for _, entry in sorted(catalog.mirror.activity.items()))
+    entries = (entry.value for _, entry in sorted(catalog.mirror.audit_events.items()))
     return [f"{entry.action} {entry.kind} {entry.name} {entry.detail}".strip() for entry in entries]
 
 
@@ -58,7 +58,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 async def test_each_change_of_a_named_record_is_audited_once(catalog: Catalog) -> None:
     for version in (0, 1, 1):
-        await catalog.roles.put(Role("a", (Level.VIEWER, Level.EDITOR)[version]), by="me")
+        await catalog.roles.put(Role("a", (RoleLevel.VIEWER, RoleLevel.EDITOR)[version]), by="me")
         await catalog.calendars.put("a", Calendar(icalendar=str(version)), by="me")
         await channels(catalog).put("a", {"webhook": {"url": f"https://example.com/{version}"}}, by="me")
         await catalog.secrets.put("a", str(version), None, by="me")
@@ -69,7 +69,7 @@ async def test_each_change_of_a_named_record_is_audited_once(catalog: Catalog) -
         await catalog.roles.delete("a", by="me")
         await catalog.calendars.put("a", None, by="me")
         await channels(catalog).delete("a", by="me")
-        await catalog.secrets.delete("a", by="me", sees=lambda _: True)
+        await catalog.secrets.delete("a", by="me", can_see=lambda _: True)
         await catalog.groups.undefine("a", by="me")
     assert audited(catalog) == [
         *(f"created {kind} a" for kind in ("role", "calendar", "channel", "secret")),
@@ -106,9 +106,9 @@ async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypat
     leads = True
     await until(lambda: mirror.secrets["a"] != sealed)
     keyring.remove(OLD_KEY)
-    assert catalog.secrets.opened("a") == "hunter2"
+    assert catalog.secrets.read_value("a") == "hunter2"
 
-    catalog.auditor.note("me", Action.LEFT, ObjectKind.NODE, "n1")
+    catalog.auditor.record("me", AuditAction.LEFT, ObjectKind.NODE, "n1")
     running.cancel()
     await asyncio.wait([running])
     await until(lambda: "left node n1" in audited(catalog))
@@ -122,11 +122,11 @@ async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
     await channels(catalog).put("a", {"webhook": {"url": "https://example.com/hunter2"}}, by="me")
     keyring.clear()
     async with server(data) as (store, mirror, _):
-        first = Catalog(store, mirror, MemoryHistory(), catalog.now, Sealing(lambda: keyring, lambda: [OLD_KEY]))
-        first.sealed.append(channels(first))
+        first = Catalog(store, mirror, MemoryHistory(), catalog.now, SecretCipher(lambda: keyring, lambda: [OLD_KEY]))
+        first.encrypted_writers.append(channels(first))
 
         def warnings() -> list[str]:
-            return first.secrets.faults() + channels(first).unshared()
+            return first.secrets.faults() + channels(first).describe_unshared()
 
         for warning, name in zip(warnings(), ("secret a", "channel a"), strict=True):
             assert warning.startswith(name)
@@ -136,5 +136,5 @@ async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
         await until(lambda: not catalog.secrets.faults() and not warnings())
         running.cancel()
         await asyncio.wait([running])
-    assert catalog.secrets.opened("a") == "hunter2"
-    assert "hunter2" in str(channels(catalog).opened("a"))
+    assert catalog.secrets.read_value("a") == "hunter2"
+    assert "hunter2" in str(channels(catalog).decrypt_channel("a"))

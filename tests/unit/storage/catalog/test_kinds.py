@@ -11,19 +11,19 @@ import pytest
 
 import dkronpy
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.storage.catalog.keys import LOCAL, Keys
+from dkronpy.storage.catalog.keys import LOCAL_LIFE_CYCLE, Keys
 from dkronpy.storage.catalog.kinds import (
-    Backup,
     DeletedWithLast,
-    Growth,
-    Labelled,
+    ExecutionKind,
+    LabelledKind,
     LifeCycle,
-    Named,
-    Numbered,
-    OfExecution,
+    NamedKind,
+    NumberedKind,
+    OnBackup,
     OnDelete,
+    OnJoin,
+    OnStandby,
     RecordKind,
-    Standby,
 )
 
 KINDS = Keys("dkron", FEATURE_KINDS).kinds
@@ -49,7 +49,7 @@ def open_questions(kind):
         for name in field_names(msgspec.inspect.type_info(kind.decode.__self__.type))
         for word in name.split("_")
     }
-    if isinstance(kind, Numbered | Labelled | OfExecution):
+    if isinstance(kind, NumberedKind | LabelledKind | ExecutionKind):
         words.add("job")
     return {what for what in words & {"job", "channel"} if getattr(kind.life_cycle, what) is OnDelete.UNRELATED}
 
@@ -64,16 +64,21 @@ def test_a_kind_that_leaves_a_question_open_is_found():
         job_name: str
         channels: list[str]
 
-    assert open_questions(Named("notes", Note, LOCAL)) == {"job", "channel"}
+    assert open_questions(NamedKind("notes", Note, LOCAL_LIFE_CYCLE)) == {"job", "channel"}
     with pytest.raises(TypeError, match="standby"):
-        LifeCycle(Backup.RESTORED, Growth.MOVED, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+        LifeCycle(OnBackup.RESTORED, OnJoin.MOVED, job=OnDelete.KEPT, channel=OnDelete.KEPT)
 
 
 def test_rules_that_read_the_mirror_are_only_given_to_mirrored_kinds():
     for kind in KINDS.values():
         cycle = kind.life_cycle
         scanned = any(isinstance(rule, DeletedWithLast) for rule in (cycle.job, cycle.channel))
-        if scanned or cycle.standby is not Standby.NOT_COPIED or cycle.growth is Growth.PROTECTED or kind.correct_times:
+        if (
+            scanned
+            or cycle.standby is not OnStandby.NOT_COPIED
+            or cycle.growth is OnJoin.PROTECTED
+            or kind.correct_times
+        ):
             assert kind.mirrored, kind.name
 
 
@@ -88,4 +93,4 @@ def test_servers_and_backups_know_every_kind_that_a_feature_declares():
 
 def test_two_kinds_cannot_share_their_keys():
     with pytest.raises(ValueError, match="jobs"):
-        Keys("dkron", [Named("jobs", int, LOCAL)])
+        Keys("dkron", [NamedKind("jobs", int, LOCAL_LIFE_CYCLE)])

@@ -9,7 +9,7 @@ import pytest
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.job import Job
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.mirror import ForeignValue, Mirror
+from dkronpy.storage.catalog.mirror import ForeignValueError, Mirror
 from dkronpy.storage.store.contract import Put
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 from tests.support.virtual_time import run
@@ -21,7 +21,7 @@ async def test_rejects_the_keys_of_dkron_1(key: str, value: bytes) -> None:
     store = MemoryStore(MemoryData())
     await store.open()
     await store.commit([], [Put(f"dkron/{key}", value)])
-    with pytest.raises(ForeignValue, match=rf"^dkron/{key} in the store .*keyspace"):
+    with pytest.raises(ForeignValueError, match=rf"^dkron/{key} in the store .*keyspace"):
         await Mirror(store, Keys("dkron", FEATURE_KINDS)).run()
     await store.close()
 

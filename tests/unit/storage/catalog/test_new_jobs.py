@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.core.model.job import Edit, JobState
+from dkronpy.core.model.job import Edit
+from dkronpy.core.model.job_state import JobState
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Delete, Put
 from tests.support.storage.memory_store import MemoryData
@@ -29,7 +30,7 @@ async def test_a_deletion_with_a_future_time_after_its_state_was_removed() -> No
     async with server(data) as (_, mirror, jobs):
         data.commit([], [Put(KEYS.state("a"), encode(JobState()))])
         data.commit([], [Put(KEYS.edit("a", AHEAD), encode(Edit(AHEAD, "x")))])
-        await mirror.reached(data.commit([], [Delete(KEYS.state("a"))]))
+        await mirror.wait_for_revision(data.commit([], [Delete(KEYS.state("a"))]))
         assert (await jobs.put(JOB, by="me")).job.value.since == AHEAD + 1
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.core.model.job import JobState
+from dkronpy.core.model.job_state import JobState
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.support.storage.memory_store import MemoryData
@@ -17,7 +17,7 @@ async def test_a_new_job_has_them_at_once() -> None:
     async with server(MemoryData()) as (_, mirror, jobs):
         await jobs.put(JOB, by="me", state=BACKUP)
         assert mirror.states["a"].value.success_count == 5
-        assert (await jobs.edits("a"))[-1].restored is None
+        assert (await jobs.list_edits("a"))[-1].restored is None
 
 
 @pytest.mark.parametrize(
@@ -35,9 +35,9 @@ async def test_an_existing_job_gets_them_from_the_leader(held: JobState | None, 
     async with server(data) as (_, mirror, jobs):
         await jobs.put(JOB, by="me")
         if held is not None:
-            await mirror.reached(data.commit([], [Put(KEYS.state("a"), encode(held))]))
+            await mirror.wait_for_revision(data.commit([], [Put(KEYS.state("a"), encode(held))]))
         await jobs.put(JOB, by="you", state=BACKUP)
-        edits = await jobs.edits("a")
+        edits = await jobs.list_edits("a")
         assert [edit.restored for edit in edits] == ([None, BACKUP] if sent else [None])
 
 
@@ -46,4 +46,4 @@ async def test_a_job_that_replaces_a_deleted_one() -> None:
         await jobs.put(JOB, by="me")
         await jobs.delete("a", by="me")
         await jobs.put(JOB, by="me", state=BACKUP)
-        assert (await jobs.edits("a"))[-1].restored == BACKUP
+        assert (await jobs.list_edits("a"))[-1].restored == BACKUP

@@ -7,8 +7,8 @@ import pytest
 
 from dkronpy.core.model.job import Job
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.catalog.writers.controls import Controls
-from dkronpy.storage.catalog.writing import JobNotFound
+from dkronpy.storage.catalog.writers.controls import ControlWriter
+from dkronpy.storage.catalog.writing import JobNotFoundError
 from dkronpy.storage.store.contract import Delete, Put
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import JOB, KEYS, NOW, server
@@ -34,14 +34,14 @@ async def test_a_job_that_another_server_has_just_deleted() -> None:
     async with server(data) as (_, _, jobs):
         await jobs.put(_disabled(JOB), by="me")
         data.commit([], [Delete(KEYS.job("a"))])
-        with pytest.raises(JobNotFound):
+        with pytest.raises(JobNotFoundError):
             await jobs.change("a", _disabled, by="me")
 
 
 async def test_a_pause_that_another_server_has_just_ended() -> None:
     data = MemoryData()
     async with server(data) as (store, mirror, _):
-        controls = Controls(store, mirror, lambda: NOW)
+        controls = ControlWriter(store, mirror, lambda: NOW)
         await controls.pause(reason="moving", by="me")
         data.commit([], [Delete(KEYS.pause())])
         await controls.pause(reason="moving", by="me")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.storage.history.postgresql.history import separated
+from dkronpy.storage.history.postgresql.history import split_session_settings
 
 HOST = "postgresql://u:p%2F@a,b/d"
 
@@ -21,4 +21,4 @@ HOST = "postgresql://u:p%2F@a,b/d"
     ],
 )
 def test_separates_settings(query: str, kept: str, settings: dict[str, str]) -> None:
-    assert separated(HOST + query) == (HOST + kept, settings)
+    assert split_session_settings(HOST + query) == (HOST + kept, settings)

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.history.database import Turns
+from dkronpy.storage.history.database import HistoryWriteQueue
 
 
 async def test_a_write_cancelled_by_its_driver_does_not_block_others() -> None:
@@ -18,7 +18,7 @@ async def test_a_write_cancelled_by_its_driver_does_not_block_others() -> None:
         if len(written) == 1:
             raise asyncio.CancelledError
 
-    turns = Turns(record)
+    turns = HistoryWriteQueue(record)
     turns.start()
     async with asyncio.timeout(60):
         with pytest.raises(HistoryError, match="cancelled"):

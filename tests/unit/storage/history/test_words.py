@@ -7,14 +7,14 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.storage.history.sql.statements import possible_spans, word_parts, words_of
+from dkronpy.storage.history.sql.statements import extract_words, possible_spans, word_parts
 
 texts = st.lists(st.sampled_from([b"a", b"b", b"ab", b" ", b"\n", b"\t ", b"\xff", b"\xc3", b"\0", b"."])).map(b"".join)
 
 
 @given(st.lists(texts, max_size=4), st.data())
 def test_words_never_rule_out_a_text_that_is_there(outputs: list[bytes], data: st.DataObject) -> None:
-    words = words_of(outputs)
+    words = extract_words(outputs)
     for output in outputs:
         start = data.draw(st.integers(0, len(output)))
         text = output[start : data.draw(st.integers(start, len(output)))]
@@ -22,7 +22,7 @@ def test_words_never_rule_out_a_text_that_is_there(outputs: list[bytes], data: s
 
 
 def test_words_rule_out_other_texts() -> None:
-    words = words_of([b"No space left\non device\n", b"left over"])
+    words = extract_words([b"No space left\non device\n", b"left over"])
     assert words.count(b"left") == 1
     for text, possible in (
         (b"pace lef", True),

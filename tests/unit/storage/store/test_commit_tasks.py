@@ -8,7 +8,7 @@ import gc
 import pytest
 
 from dkronpy.storage.store.connections import CommitTasks
-from dkronpy.storage.store.contract import Conflict
+from dkronpy.storage.store.contract import StoreConflictError
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ async def abandon(commits: CommitTasks, error: Exception) -> None:
 
 async def test_a_store_error_without_a_caller_is_not_logged(unretrieved, caplog: pytest.LogCaptureFixture) -> None:
     listen(unretrieved)
-    await abandon(CommitTasks(), Conflict("key"))
+    await abandon(CommitTasks(), StoreConflictError("key"))
     assert (unretrieved, caplog.text) == ([], "")
 
 
@@ -63,5 +63,5 @@ async def test_callers_get_the_outcome() -> None:
 
     commits = CommitTasks()
     assert await commits.run(commit(None)) == 7
-    with pytest.raises(Conflict):
-        await commits.run(commit(Conflict("key")))
+    with pytest.raises(StoreConflictError):
+        await commits.run(commit(StoreConflictError("key")))

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.storage.store.contract import StoreAccess
-from dkronpy.storage.store.dynamodb.batch import HEAD, head_item
+from dkronpy.storage.store.dynamodb.batch import HEAD_KEY, head_item
 from dkronpy.storage.store.dynamodb.store import DynamoDbStore
 from tests.support.virtual_time import run
 
@@ -28,11 +28,11 @@ class SlowClient:
         async with self._turn:
             await asyncio.sleep(0.1)
         key = arguments["Key"]
-        return {"Item": head_item(0) if key == HEAD else head_item(1) | key | {"v": {"B": key["k"]["B"][1:]}}}
+        return {"Item": head_item(0) if key == HEAD_KEY else head_item(1) | key | {"v": {"B": key["k"]["B"][1:]}}}
 
 
 def test_many_reads_neither_time_out_nor_hold_up_another(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.store.dynamodb.table.Client", SlowClient)
+    monkeypatch.setattr("dkronpy.storage.store.dynamodb.table.DynamoDbClient", SlowClient)
     keys = [f"run{number}" for number in range(100)]
 
     async def main() -> None:

@@ -7,9 +7,9 @@ import asyncio
 import pytest
 from botocore.exceptions import ClientError
 
-from dkronpy.storage.store.contract import OutcomeUnknown, Put, Renewal, StoreAccess
-from dkronpy.storage.store.dynamodb.batch import Attempt, WaitingCommit
-from dkronpy.storage.store.dynamodb.client import Failed
+from dkronpy.storage.store.contract import LeaseRenewal, OutcomeUnknownError, Put, StoreAccess
+from dkronpy.storage.store.dynamodb.batch import TransactionAttempt, WaitingCommit
+from dkronpy.storage.store.dynamodb.client import DynamoDbError
 from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from tests.support.virtual_time import run
 
@@ -35,19 +35,19 @@ def commit() -> WaitingCommit:
 
 
 async def test_commits_end_with_their_task() -> None:
-    queue = TransactionQueue(Table(), seconds=60, wrote=lambda _: None)
+    queue = TransactionQueue(Table(), seconds=60, on_written=lambda _: None)
     waiting = [queue.submit(commit()), queue.submit(commit())]
     await asyncio.sleep(0)
     queue._working.cancel()
     for future in waiting:
-        with pytest.raises(OutcomeUnknown, match="the event loop ends"):
+        with pytest.raises(OutcomeUnknownError, match="the event loop ends"):
             await asyncio.wait_for(future, 5)
 
 
 async def test_a_task_that_never_began_is_replaced() -> None:
     table = Table()
     table.answers.set()
-    queue = TransactionQueue(table, seconds=60, wrote=lambda _: None)
+    queue = TransactionQueue(table, seconds=60, on_written=lambda _: None)
     first = queue.submit(commit())
     queue._working.cancel()
     await queue.finish()
@@ -69,16 +69,16 @@ class SlowTable:
         await asyncio.sleep(0.01)
         return self._head
 
-    async def wrote(self, attempt: Attempt) -> bool:
+    async def wrote(self, attempt: TransactionAttempt) -> bool:
         return self._tokens[attempt.number] == attempt.token
 
-    async def transact(self, attempt: Attempt) -> None:
+    async def transact(self, attempt: TransactionAttempt) -> None:
         await asyncio.sleep(self._seconds)
         if attempt.before != self._head:
             head = {"Code": "ConditionalCheckFailed", "Item": {"r": {"N": str(self._head)}}}
             reasons = [head] + [{"Code": "None"}] * (len(attempt.items("")) - 1)
             answer = {"Error": {"Code": "TransactionCanceledException"}, "CancellationReasons": reasons}
-            raise Failed(ClientError(answer, "TransactWriteItems"))
+            raise DynamoDbError(ClientError(answer, "TransactWriteItems"))
         self._head, self._tokens[attempt.number] = attempt.revision, attempt.token
 
 
@@ -86,7 +86,9 @@ class SlowTable:
 def test_servers_take_turns_at_a_slow_table_and_renewals_go_first(seconds: float) -> None:
     async def main() -> None:
         loop, table = asyncio.get_running_loop(), SlowTable(seconds)
-        leader, other = (TransactionQueue(table, seconds=StoreAccess([]).timeout, wrote=lambda _: None) for _ in "12")
+        leader, other = (
+            TransactionQueue(table, seconds=StoreAccess([]).timeout, on_written=lambda _: None) for _ in "12"
+        )
 
         async def longest(queue: TransactionQueue, put: Put) -> float:
             """Commit four times, and return the longest time that it took."""
@@ -98,7 +100,9 @@ def test_servers_take_turns_at_a_slow_table_and_renewals_go_first(seconds: float
             return max(took)
 
         backlog = [leader.submit(commit()) for _ in range(8)]  # with the same key, each needs a transaction
-        renewal, write = await asyncio.gather(longest(leader, Renewal("lease", b"")), longest(other, Put("job", b"")))
+        renewal, write = await asyncio.gather(
+            longest(leader, LeaseRenewal("lease", b"")), longest(other, Put("job", b""))
+        )
         assert renewal < 2 * seconds + 0.6
         assert write < 3 * seconds + 1
         assert len(set(await asyncio.gather(*backlog))) == len(backlog)

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from dkronpy.storage.store.contract import Compacted, Event, Unavailable
-from dkronpy.storage.store.watches import MAX_BEHIND, RECENT_BYTES, ChangeFeed
+from dkronpy.storage.store.contract import CompactedError, StoreEvent, StoreUnavailableError
+from dkronpy.storage.store.watches import MAX_LAG_EVENTS, RECENT_CHANGES_BYTES, ChangeFeed
 
 
-def commit(revision: int, count: int = 1, size: int = 0) -> tuple[Event, ...]:
-    return tuple(Event(f"key{n}", b"x" * size, revision) for n in range(count))
+def commit(revision: int, count: int = 1, size: int = 0) -> tuple[StoreEvent, ...]:
+    return tuple(StoreEvent(f"key{n}", b"x" * size, revision) for n in range(count))
 
 
 async def test_many_commits_waiting_are_one_batch() -> None:
@@ -37,12 +37,12 @@ async def test_a_watch_from_a_future_revision_waits() -> None:
 
 async def test_without_watches_only_recent_events_are_kept() -> None:
     feed = ChangeFeed(0)
-    count = RECENT_BYTES // 10_000
+    count = RECENT_CHANGES_BYTES // 10_000
     for revision in range(1, 2 * count):
         feed.publish([commit(revision, size=10_000)])
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         await anext(feed.watch("", 0))
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         await anext(feed.watch("", count // 2))
     assert len(await anext(feed.watch("", count + count // 2))) == count // 2 - 1
 
@@ -56,7 +56,7 @@ async def test_events_are_kept_for_a_slow_watch() -> None:
         feed.publish([commit(revision, size=10_000)])  # 20 MB
     assert len(await anext(slow)) == 2000
     feed.publish([commit(3000)])
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         await anext(feed.watch("", 1))
 
 
@@ -68,7 +68,7 @@ async def test_no_events_are_kept_for_a_finished_watch() -> None:
     await slow.aclose()
     for revision in range(2, 2002):
         feed.publish([commit(revision, size=10_000)])
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         await anext(feed.watch("", 1))
 
 
@@ -79,10 +79,10 @@ async def test_drops_a_watch_that_is_too_far_behind() -> None:
     await anext(slow)
     feed.publish([commit(2, count=10)])
     await anext(lagging)
-    for revision in range(3, 3 + MAX_BEHIND // 50):
+    for revision in range(3, 3 + MAX_LAG_EVENTS // 50):
         feed.publish([commit(revision, count=50)])
-    assert len(await anext(lagging)) == MAX_BEHIND
-    with pytest.raises(Compacted):
+    assert len(await anext(lagging)) == MAX_LAG_EVENTS
+    with pytest.raises(CompactedError):
         await anext(slow)
 
 
@@ -92,7 +92,7 @@ async def test_closing_ends_watches_after_all_published_events() -> None:
     feed.publish([commit(1)])
     feed.close()
     assert len(await anext(watch)) == 1
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await anext(watch)
 
 
@@ -101,9 +101,9 @@ async def test_the_end_has_a_reason() -> None:
     feed = ChangeFeed(0)
     watches = [feed.watch("", 0) for _ in range(2)]
     feed.publish([commit(1)])
-    feed.close(Compacted("lost"))
+    feed.close(CompactedError("lost"))
     feed.close()
     for watch in watches:
         assert [event.revision for event in await anext(watch)] == [1]
-        with pytest.raises(Compacted, match="lost"):
+        with pytest.raises(CompactedError, match="lost"):
             await anext(watch)

@@ -7,8 +7,15 @@ from collections.abc import Sequence
 
 import pytest
 
-from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreFull, Unavailable
-from dkronpy.storage.store.monitored import CALM, MonitoredStore
+from dkronpy.storage.store.contract import (
+    Guard,
+    OutcomeUnknownError,
+    Put,
+    StoreConflictError,
+    StoreFullError,
+    StoreUnavailableError,
+)
+from dkronpy.storage.store.monitored import RECOVERY_SECONDS, MonitoredStore
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.virtual_time import run
 
@@ -22,7 +29,7 @@ class Throttled(MemoryStore):
     async def get(self, key: str) -> None:
         self.calls += 1
         if self.throttled and self.calls % 2:
-            raise Unavailable("too many requests")
+            raise StoreUnavailableError("too many requests")
 
 
 def test_an_outage_has_two_lines(caplog: pytest.LogCaptureFixture) -> None:
@@ -36,12 +43,12 @@ def test_an_outage_has_two_lines(caplog: pytest.LogCaptureFixture) -> None:
         for _ in range(300):
             try:
                 await store.get("a")
-            except Unavailable:
+            except StoreUnavailableError:
                 assert store.failure == "too many requests"
             await asyncio.sleep(1)
         assert store.failing_seconds == pytest.approx(300, abs=2)
         inner.throttled = False
-        for _ in range(int(CALM) - 1):
+        for _ in range(int(RECOVERY_SECONDS) - 1):
             await store.get("a")
             assert store.failure
             await asyncio.sleep(1)
@@ -56,7 +63,9 @@ def test_an_outage_has_two_lines(caplog: pytest.LogCaptureFixture) -> None:
     assert "299 s" in ended
 
 
-@pytest.mark.parametrize("error", [Unavailable("away"), OutcomeUnknown("away"), StoreFull("away"), None])
+@pytest.mark.parametrize(
+    "error", [StoreUnavailableError("away"), OutcomeUnknownError("away"), StoreFullError("away"), None]
+)
 def test_only_failures_count(error: Exception | None) -> None:
     async def main() -> None:
         def fault(guards: Sequence[Guard], operations: Sequence[Put]) -> None:
@@ -65,7 +74,7 @@ def test_only_failures_count(error: Exception | None) -> None:
 
         store = MonitoredStore(MemoryStore(fault=fault))
         await store.open()
-        with pytest.raises(type(error) if error else Conflict):
+        with pytest.raises(type(error) if error else StoreConflictError):
             await store.commit([Guard("absent", 5)], [Put("a", b"")])
         assert store.failure == (error and "away")
         await store.close()
@@ -82,16 +91,16 @@ def test_a_watch_shows_that_the_store_works_again(caplog: pytest.LogCaptureFixtu
         await inner.commit([], [Put("a", b"1")])
         assert [event.key for event in await anext(watch)] == ["a"]
         inner.throttled = True
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await store.get("a")
-        await asyncio.sleep(CALM + 1)
+        await asyncio.sleep(RECOVERY_SECONDS + 1)
         assert store.failure, "nothing has answered since"
         await inner.commit([], [Put("a", b"2")])
         await anext(watch)
-        await asyncio.sleep(CALM + 1)
+        await asyncio.sleep(RECOVERY_SECONDS + 1)
         assert store.failure is None
         inner.cut()
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await anext(watch)
         assert store.failure
         await store.close()
@@ -105,7 +114,7 @@ def test_a_closed_store_is_no_outage(caplog: pytest.LogCaptureFixture) -> None:
         store = MonitoredStore(MemoryStore())
         await store.open()
         await store.close()
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await store.commit([], [Put("a", b"1")])
 
     run(main())

@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Sequence
 
 import pytest
 
-from dkronpy.storage.store.contract import Compacted, Event, Unavailable
+from dkronpy.storage.store.contract import CompactedError, StoreEvent, StoreUnavailableError
 from dkronpy.storage.store.watches import Commit, Watches
 
 
@@ -25,7 +25,7 @@ class Log:
     def add(self, count: int = 1) -> None:
         for _ in range(count):
             revision = len(self.commits) + 1
-            self.commits.append((Event(f"key{revision}", b"", revision),))
+            self.commits.append((StoreEvent(f"key{revision}", b"", revision),))
         self._wake()
 
     def fail(self, error: Exception | None) -> None:
@@ -36,7 +36,7 @@ class Log:
         self._news.set()
         self._news = asyncio.Event()
 
-    async def after(self, revision: int) -> Sequence[Commit]:
+    async def read_after(self, revision: int) -> Sequence[Commit]:
         await asyncio.sleep(0)
         if self.error is not None:
             raise self.error
@@ -55,7 +55,7 @@ class Log:
                 await news.wait()
 
 
-async def revisions_until(watch: AsyncGenerator[Sequence[Event]], revision: int) -> list[int]:
+async def revisions_until(watch: AsyncGenerator[Sequence[StoreEvent]], revision: int) -> list[int]:
     """Return the revisions that the watch reports, up to this one."""
     revisions: list[int] = []
     async with asyncio.timeout(30):
@@ -94,7 +94,7 @@ async def test_continues_after_a_failure() -> None:
     assert await revisions_until(watch, 2) == [1, 2]
     reading = asyncio.create_task(revisions_until(watch, 4))
     await asyncio.sleep(0)
-    log.fail(Unavailable("gone"))
+    log.fail(StoreUnavailableError("gone"))
     await asyncio.sleep(0.1)
     log.add(2)
     log.fail(None)
@@ -112,8 +112,8 @@ async def test_gives_up_after_a_lasting_failure(joined: bool) -> None:
         await revisions_until(watch, 1)
     reading = asyncio.create_task(revisions_until(watch, 2))
     await asyncio.sleep(0)
-    log.fail(Unavailable("gone"))
-    with pytest.raises(Unavailable, match=r"resume.* 0\.2 s: gone"):
+    log.fail(StoreUnavailableError("gone"))
+    with pytest.raises(StoreUnavailableError, match=r"resume.* 0\.2 s: gone"):
         await reading
     log.fail(None)
     log.add(2)
@@ -127,9 +127,9 @@ async def test_a_compacted_log_only_ends_existing_watches() -> None:
     watches = [changes.watch("", 0) for _ in range(2)]
     reading = [asyncio.create_task(revisions_until(watch, 1)) for watch in watches]
     await joined(log)
-    log.fail(Compacted("forgotten"))
+    log.fail(CompactedError("forgotten"))
     for each in await asyncio.gather(*reading, return_exceptions=True):
-        assert isinstance(each, Compacted)
+        assert isinstance(each, CompactedError)
     log.fail(None)
     log.add()
     assert await revisions_until(changes.watch("", 0), 1) == [1]
@@ -142,7 +142,7 @@ async def test_unexpected_errors_are_logged(caplog: pytest.LogCaptureFixture) ->
     reading = asyncio.create_task(revisions_until(changes.watch("", 0), 1))
     await joined(log)
     log.fail(RuntimeError("a defect"))
-    with pytest.raises(Unavailable, match="can't be read: a defect"):
+    with pytest.raises(StoreUnavailableError, match="can't be read: a defect"):
         await reading
     assert [record.levelno for record in caplog.records] == [logging.ERROR]
     await changes.close(0, 1)
@@ -154,7 +154,7 @@ async def test_a_library_that_cancels_the_reader_ends_the_watches() -> None:
     reading = asyncio.create_task(revisions_until(changes.watch("", 0), 1))
     await joined(log)
     log.fail(asyncio.CancelledError())  # type: ignore[arg-type]
-    with pytest.raises(Unavailable, match="no longer read"):
+    with pytest.raises(StoreUnavailableError, match="no longer read"):
         await reading
     await changes.close(0, 1)
 
@@ -172,7 +172,7 @@ async def test_closing_waits_for_committed_events() -> None:
     log.add()
     assert await reading == [1, 2]
     await closing
-    with pytest.raises(Unavailable, match="closed"):
+    with pytest.raises(StoreUnavailableError, match="closed"):
         await anext(watch)
-    with pytest.raises(Unavailable, match="closed"):
+    with pytest.raises(StoreUnavailableError, match="closed"):
         await anext(changes.watch("", 2))

@@ -8,7 +8,7 @@ import struct
 
 import pytest
 
-from dkronpy.util.files.bolt import BoltError, entries
+from dkronpy.util.files.bolt import BoltError, read_bolt_entries
 from tests.support.migration.bolt_file import PAGE, BoltFile
 from tests.support.migration.dkron_data import BOLTDB, V1
 
@@ -16,7 +16,7 @@ REAL = BOLTDB.read_bytes()
 
 
 def test_reads_a_real_file() -> None:
-    found = {path: json.loads(value[8:]) for path, value in entries(REAL)}
+    found = {path: json.loads(value[8:]) for path, value in read_bolt_entries(REAL)}
     jobs = {path[1].decode(): job for path, job in found.items() if path[1].startswith(b"dkron/jobs/")}
     assert jobs.keys() == {f"dkron/jobs/{job['name']}" for job in V1["jobs"]}
     executions = [value for path, value in found.items() if path[1].startswith(b"dkron/executions/")]
@@ -46,14 +46,14 @@ def test_reads_trees_nested_buckets_and_long_values(fan: int) -> None:
             found |= flat(value, (*path, key)) if isinstance(value, dict) else {(*path, key): value}
         return found
 
-    listed = list(entries(BoltFile(fan).build(content, free=7)))
+    listed = list(read_bolt_entries(BoltFile(fan).build(content, free=7)))
     assert dict(listed) == flat(content)
     assert len(listed) == len(flat(content))
 
 
 @pytest.mark.slow
 def test_reads_a_freelist_too_long_for_its_count() -> None:
-    assert dict(entries(BoltFile().build({b"b": {b"k": b"v"}}, free=70_000))) == {(b"b", b"k"): b"v"}
+    assert dict(read_bolt_entries(BoltFile().build({b"b": {b"k": b"v"}}, free=70_000))) == {(b"b", b"k"): b"v"}
 
 
 @pytest.mark.parametrize("newest", [0, 1])
@@ -61,11 +61,11 @@ def test_a_torn_meta_page_falls_back_to_the_previous_commit(newest: int) -> None
     transaction = [int.from_bytes(REAL[page * PAGE + 64 :][:8], "little") for page in (0, 1)]
     torn = bytearray(REAL)
     torn[newest * PAGE + 40] ^= 1
-    found = dict(entries(bytes(torn)))
+    found = dict(read_bolt_entries(bytes(torn)))
     if transaction[newest] == max(transaction):
         assert len(found) in (77, 78)
     else:
-        assert found == dict(entries(REAL))
+        assert found == dict(read_bolt_entries(REAL))
 
 
 def test_rejects_a_file_without_a_valid_meta_page() -> None:
@@ -74,7 +74,7 @@ def test_rejects_a_file_without_a_valid_meta_page() -> None:
         torn[page * PAGE + 40] ^= 1
     for data in (bytes(torn), b"", b"junk", b"\0" * 20_000, b'[{"name": "job1"}]'):
         with pytest.raises(BoltError, match="not a BoltDB file"):
-            list(entries(data))
+            list(read_bolt_entries(data))
 
 
 def test_rejects_a_file_truncated_anywhere() -> None:
@@ -82,7 +82,7 @@ def test_rejects_a_file_truncated_anywhere() -> None:
     rng = random.Random(1)
     for size in [*range(PAGE * 2, used, PAGE * 7), *(rng.randrange(used) for _ in range(50))]:
         with pytest.raises(BoltError):
-            list(entries(REAL[:size]))
+            list(read_bolt_entries(REAL[:size]))
 
 
 def test_damage_is_reported_or_harmless() -> None:
@@ -97,7 +97,7 @@ def test_damage_is_reported_or_harmless() -> None:
             page = rng.randrange(2, len(small) // PAGE)
             torn[page * PAGE + rng.choice([rng.randrange(64), rng.randrange(PAGE)])] = rng.randrange(256)
         try:
-            list(entries(bytes(torn)))
+            list(read_bolt_entries(bytes(torn)))
         except BoltError:
             told += 1
     assert told > 1000
@@ -110,4 +110,4 @@ def test_rejects_a_page_used_twice() -> None:
     top = branches[-1]
     struct.pack_into("<Q", data, top * PAGE + 16 + 8, top)
     with pytest.raises(BoltError, match="in two places"):
-        list(entries(bytes(data)))
+        list(read_bolt_entries(bytes(data)))

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.util.files.documents import Number, parse, parse_one, read_documents
+from dkronpy.util.files.documents import VerbatimFloat, parse_documents, parse_single_document, read_documents
 from dkronpy.util.files.text import FormatError
 from tests.support.mentions import Mentions
 
@@ -35,41 +35,41 @@ BOMB = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n" + "".join(
         ("~", None),
         ("", None),
         ("-5", -5),
-        ("1.5", Number("1.5")),
-        ("1e3", Number("1e3")),
+        ("1.5", VerbatimFloat("1.5")),
+        ("1e3", VerbatimFloat("1e3")),
         ("'5'", "5"),
         ("!!str 5", "5"),
     ],
 )
 def test_plain_scalars_follow_the_core_schema(written: str, value: object):
-    found = parse_one(f"a: {written}")
+    found = parse_single_document(f"a: {written}")
     assert found == {"a": value}
     assert type(found["a"]) is type(value)
 
 
 @pytest.mark.parametrize(("text", "suffix"), [("v: 1.10", ".yml"), ('{"v": 1.10}', ".json"), ("v = 1.10", ".toml")])
 def test_numbers_keep_their_text(text: str, suffix: str):
-    found = parse_one(text, suffix)
+    found = parse_single_document(text, suffix)
     assert found == {"v": 1.1}
     assert str(found["v"]) == "1.10"
 
 
 def test_keys_are_text():
-    assert parse_one("on: 1\n2026: 2\ntrue: 3") == {"on": 1, "2026": 2, "true": 3}
+    assert parse_single_document("on: 1\n2026: 2\ntrue: 3") == {"on": 1, "2026": 2, "true": 3}
 
 
 def test_json_that_yaml_would_misread():
-    assert parse('{"a": "\\ud83d\\ude00", "b": "on"}\n\t{"c": [1]}') == [{"a": "😀", "b": "on"}, {"c": [1]}]
+    assert parse_documents('{"a": "\\ud83d\\ude00", "b": "on"}\n\t{"c": [1]}') == [{"a": "😀", "b": "on"}, {"c": [1]}]
 
 
 def test_anchors_of_keys():
-    assert parse_one("&x a: *x\nb: &x 1.50\nc: *x") == {"a": "a", "b": 1.5, "c": 1.5}
-    assert parse_one("&x a: 1\nb: {*x : 2}") == {"a": 1, "b": {"a": 2}}
+    assert parse_single_document("&x a: *x\nb: &x 1.50\nc: *x") == {"a": "a", "b": 1.5, "c": 1.5}
+    assert parse_single_document("&x a: 1\nb: {*x : 2}") == {"a": 1, "b": {"a": 2}}
 
 
 def test_anchors_and_merges():
     text = "- &base {a: 1, b: 2}\n- {b: 3, <<: *base}\n- {<<: [{a: 5}, *base]}"
-    assert parse_one(text) == [{"a": 1, "b": 2}, {"a": 1, "b": 3}, {"a": 5, "b": 2}]
+    assert parse_single_document(text) == [{"a": 1, "b": 2}, {"a": 1, "b": 3}, {"a": 5, "b": 2}]
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_anchors_and_merges():
 )
 def test_errors_have_the_place_and_the_fix(text: str, suffix: str, message: str):
     with pytest.raises(FormatError) as caught:
-        parse_one(text, suffix)
+        parse_single_document(text, suffix)
     assert str(caught.value) == Mentions(message)
 
 
@@ -137,12 +137,12 @@ def test_errors_have_the_place_and_the_fix(text: str, suffix: str, message: str)
 @given(text=st.text(alphabet="ab:-[]{}&*!?|>'\"#%@,. \n\t0123456789~<=\x07é", max_size=60))
 def test_any_text_is_read_or_rejected(suffix: str, text: str):
     with contextlib.suppress(FormatError):
-        parse(text, suffix)
+        parse_documents(text, suffix)
 
 
 def test_progress():
     seen: list[tuple[int, int]] = []
-    parse("- a\n" * 10_000, progress=lambda done, total: seen.append((done, total)))
+    parse_documents("- a\n" * 10_000, progress=lambda done, total: seen.append((done, total)))
     assert seen[0] == (0, 40_000)
     assert seen[-1][0] >= 40_000
 

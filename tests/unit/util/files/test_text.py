@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from dkronpy.util.files.text import FormatError, decoded, read_bytes
+from dkronpy.util.files.text import FormatError, decode_text, read_bytes
 from tests.support.mentions import Mentions
 
 TEXT = "jobs:\n  größe: {}\n"
@@ -15,11 +15,11 @@ TEXT = "jobs:\n  größe: {}\n"
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
 def test_encodings_and_line_ends(encoding: str, line_end: str):
-    assert decoded(TEXT.replace("\n", line_end).encode(encoding)) == TEXT
+    assert decode_text(TEXT.replace("\n", line_end).encode(encoding)) == TEXT
 
 
 def test_big_endian():
-    assert decoded(b"\xfe\xff" + TEXT.encode("utf-16-be")) == TEXT
+    assert decode_text(b"\xfe\xff" + TEXT.encode("utf-16-be")) == TEXT
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_big_endian():
 )
 def test_other_files_are_rejected_with_the_line(data: bytes, message: str):
     with pytest.raises(FormatError) as caught:
-        decoded(data)
+        decode_text(data)
     assert str(caught.value) == Mentions(message)
 
 

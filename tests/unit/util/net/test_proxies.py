@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from yarl import URL
 
-from dkronpy.util.net.proxies import BadProxy, proxy_for
+from dkronpy.util.net.proxies import InvalidProxyError, proxy_for
 
 
 @pytest.mark.parametrize(
@@ -46,5 +46,5 @@ def test_exceptions(host, no_proxy, direct):
 
 @pytest.mark.parametrize("setting", ["socks5://p", "http://", "p:port", "http://[p"])
 def test_what_is_no_proxy(setting):
-    with pytest.raises(BadProxy, match=r"^http_proxy .*http://HOST:PORT"):
+    with pytest.raises(InvalidProxyError, match=r"^http_proxy .*http://HOST:PORT"):
         proxy_for(URL("http://shop/"), {"http_proxy": setting})

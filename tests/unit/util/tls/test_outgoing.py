@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, renewed_context
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError, reloading_context
 from tests.support.certificates import Authority, make_certificates
 from tests.support.mentions import Mentions
 from tests.support.processes import HOST
@@ -42,7 +42,7 @@ def shake_hands(context: ssl.SSLContext, folder: Path) -> str:
 
 def test_new_connections_use_renewed_files(tmp_path: Path) -> None:
     """The authority is another one, too."""
-    context = renewed_context("Consul", files(make_certificates(tmp_path)))
+    context = reloading_context("Consul", files(make_certificates(tmp_path)))
     assert shake_hands(context, tmp_path) == "client"
     make_certificates(tmp_path)
     assert shake_hands(context, tmp_path) == "client"
@@ -53,7 +53,7 @@ def test_says_once_that_renewed_files_cannot_be_used(tmp_path: Path, caplog: pyt
     authority.write(tmp_path)
     for name in ("server", "client"):
         authority.issue(tmp_path, name)
-    context = renewed_context("Consul", files(tmp_path))
+    context = reloading_context("Consul", files(tmp_path))
     right = (tmp_path / "client.pem").read_bytes()
     authority.issue(tmp_path, "renewed")
     renewed = (tmp_path / "renewed.pem").read_bytes()
@@ -70,5 +70,5 @@ def test_says_once_that_renewed_files_cannot_be_used(tmp_path: Path, caplog: pyt
 
 
 def test_rejects_files_that_cannot_be_used_at_the_start(tmp_path: Path) -> None:
-    with pytest.raises(UnusableFile, match="Consul"):
-        renewed_context("Consul", files(tmp_path))
+    with pytest.raises(UnusableTlsFileError, match="Consul"):
+        reloading_context("Consul", files(tmp_path))

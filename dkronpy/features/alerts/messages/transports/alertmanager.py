@@ -15,14 +15,14 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.model.outage import Problem
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.model.outage import OutageKind
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, DurationNs
-from dkronpy.features.alerts.messages.http import decoded, get, post
-from dkronpy.features.alerts.messages.transports import Letter, Severity
-from dkronpy.features.alerts.messages.transports.incidents import Desk, Incident, IncidentCourier
+from dkronpy.features.alerts.messages.http import decode_response, get, post
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, Severity
+from dkronpy.features.alerts.messages.transports.incidents import Incident, IncidentApi, IncidentTransport
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 _SEVERITY_LABELS: Final = {Severity.HIGH: "critical", Severity.NORMAL: "warning", Severity.LOW: "info"}
 _OPEN_ALERT_LIFETIME_NS: Final = 3650 * DAY
@@ -42,7 +42,7 @@ class _Alert(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
 
 
 @dataclass(frozen=True)
-class AlertmanagerDesk(Desk):
+class AlertmanagerApi(IncidentApi):
     url: str = field(repr=False)
 
     async def trigger(self, incident: Incident) -> None:
@@ -52,13 +52,13 @@ class AlertmanagerDesk(Desk):
 
     async def renew(self, incident: Incident) -> None:
         # Alertmanager only notifies again if the labels differ, so the `renewed` label gets a new value.
-        renewed = rfc3339(incident.facts.notification.made)
+        renewed = format_rfc3339(incident.facts.notification.made)
         firing = await self._get_firing(incident)
         await self._replace(firing, _build_alert(incident, _OPEN_ALERT_LIFETIME_NS, renewed), incident)
 
     async def acknowledge(self, incident: Incident) -> None:
         # Alertmanager has no acknowledgements, so an annotation only shows the user's name.
-        note = {"taken_by": one_line(incident.subject.by)}
+        note = {"taken_by": to_single_line(incident.subject.by)}
         await self._post(replace(one, annotations=one.annotations | note) for one in await self._get_firing(incident))
 
     async def resolve(self, incident: Incident) -> None:
@@ -73,7 +73,7 @@ class AlertmanagerDesk(Desk):
     async def _get_firing(self, incident: Incident) -> list[_Alert]:
         matcher = f"dkron_key={json.dumps(incident.key, ensure_ascii=False)}"
         answer = await get(self._alerts_url(f"filter={quote(matcher, safe='')}"), "Alertmanager")
-        return decoded(answer, list[_Alert], "Alertmanager")
+        return decode_response(answer, list[_Alert], "Alertmanager")
 
     async def _post(self, alerts: Iterable[_Alert]) -> None:
         if body := [*alerts]:
@@ -87,32 +87,36 @@ class AlertmanagerDesk(Desk):
 
 def _build_alert(incident: Incident, lifetime: DurationNs, renewed: str = "") -> _Alert:
     subject, now = incident.subject, incident.facts.now
-    of_job = subject.outage.of_job
+    of_job = subject.outage.concerns_job
     labels = {
-        "alertname": {Problem.TEST: "DkronTest", Problem.FAULT: "DkronFault"}.get(subject.outage.problem, "DkronJob"),
+        "alertname": {OutageKind.TEST: "DkronTest", OutageKind.FAULT: "DkronFault"}.get(
+            subject.outage.problem, "DkronJob"
+        ),
         "dkron_key": incident.key,
         "severity": _SEVERITY_LABELS[incident.severity],
         "job_name": subject.name if of_job else "",
-        "owner": one_line(subject.owner),
+        "owner": to_single_line(subject.owner),
         "renewed": renewed,
     }
     return _Alert(
         {name: value for name, value in labels.items() if value},
         {"summary": incident.title, "description": incident.text},
-        rfc3339(min(subject.outage.since, now - _MAX_CLOCK_SKEW_NS)),
-        rfc3339(now + lifetime),
+        format_rfc3339(min(subject.outage.since, now - _MAX_CLOCK_SKEW_NS)),
+        format_rfc3339(now + lifetime),
         next((link.url for link in incident.links), ""),
     )
 
 
 def _end_alert(alert: _Alert, incident: Incident) -> _Alert:
     end = min(incident.subject.ended or incident.facts.now, incident.facts.now - _MAX_CLOCK_SKEW_NS)
-    return replace(alert, starts_at=rfc3339(min(parse_rfc3339(alert.starts_at), end)), ends_at=rfc3339(end))
+    return replace(
+        alert, starts_at=format_rfc3339(min(parse_rfc3339(alert.starts_at), end)), ends_at=format_rfc3339(end)
+    )
 
 
-class AlertmanagerCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
-        await self.report(AlertmanagerDesk(channel.alertmanager), outgoing)
+class AlertmanagerTransport(IncidentTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
+        await self.send_events(AlertmanagerApi(channel.alertmanager), outgoing)
 
 
-TRANSPORT: Final = AlertmanagerCourier
+TRANSPORT: Final = AlertmanagerTransport

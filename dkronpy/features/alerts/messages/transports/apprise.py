@@ -13,51 +13,51 @@ from importlib.util import find_spec
 from typing import Any, Final, NamedTuple, TypeVar
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import NotSent, quoted
-from dkronpy.features.alerts.messages.message import Link, Message, Tone, body_text, harmless
-from dkronpy.features.alerts.messages.shortening import clipped, fitted
-from dkronpy.features.alerts.messages.transports import Letter, ntfy
-from dkronpy.features.alerts.messages.transports.incidents import Desk, IncidentCourier
-from dkronpy.features.alerts.messages.transports.jsm import JsmDesk
-from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieDesk
-from dkronpy.features.alerts.messages.transports.pagerduty import PagerDutyDesk
+from dkronpy.features.alerts.messages.http import DeliveryError, quote_response
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, Tone, body_text, defuse_markup
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit, truncate
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, ntfy
+from dkronpy.features.alerts.messages.transports.incidents import IncidentApi, IncidentTransport
+from dkronpy.features.alerts.messages.transports.jsm import JsmApi
+from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieApi
+from dkronpy.features.alerts.messages.transports.pagerduty import PagerDutyApi
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.threads import Threads
+from dkronpy.util.threads import DaemonThreadPool
 
 _Result = TypeVar("_Result")
 
 _APPRISE_LOG: Final = logging.getLogger("apprise")
 _APPRISE_LOG.addHandler(logging.NullHandler())
-TIMEOUT: Final = 35.0
-_THREADS: Final = Threads("Apprise", 200)
+DELIVERY_TIMEOUT_SECONDS: Final = 35.0
+_THREADS: Final = DaemonThreadPool("Apprise", 200)
 
 
-class AppriseCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class AppriseTransport(IncidentTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         # The channel's URL may list several services. A failure of one must not keep the message from the others.
-        url, errors = channel.apprise, list[NotSent]()
+        url, errors = channel.apprise, list[DeliveryError]()
         for index, service in enumerate(await _in_thread(url, lambda: _parse_services(url))):
             try:
                 await self._deliver(url, service, outgoing._replace(id=f"{outgoing.id}-{index}"))
-            except NotSent as error:
+            except DeliveryError as error:
                 errors.append(error)
         if errors:
             raise errors[0]
 
-    async def _deliver(self, url: str, service: Any, outgoing: Letter) -> None:
+    async def _deliver(self, url: str, service: Any, outgoing: OutgoingMessage) -> None:
         if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
-            await self.report(build_api(service), outgoing)
+            await self.send_events(build_api(service), outgoing)
         else:
             await _in_thread(url, lambda: _send(url, service, outgoing.message))
 
     @staticmethod
-    def fault(channel: Channel, settings: Settings) -> str:
+    def find_setup_problem(channel: Channel, settings: Settings) -> str:
         if channel.apprise and find_spec("apprise") is None:
             return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
         return ""
 
 
-TRANSPORT: Final = AppriseCourier
+TRANSPORT: Final = AppriseTransport
 
 # ---- Calls Apprise, which blocks.
 
@@ -65,10 +65,12 @@ TRANSPORT: Final = AppriseCourier
 async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
     """Run a blocking call in a thread, and return its result. Raises DeliveryError if it takes too long."""
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(DELIVERY_TIMEOUT_SECONDS):
             return await _THREADS.run(work)
     except TimeoutError:
-        raise NotSent(f"{_service_label(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
+        raise DeliveryError(
+            f"{_service_label(url)} did not take the message within {DELIVERY_TIMEOUT_SECONDS:.0f} seconds"
+        ) from None
 
 
 def _service_label(url: str) -> str:
@@ -80,7 +82,7 @@ def _parse_services(url: str) -> list[Any]:
     try:
         import apprise
     except ImportError:
-        raise NotSent("this server can't use Apprise: install it with pip install 'dkronpy[apprise]'") from None
+        raise DeliveryError("this server can't use Apprise: install it with pip install 'dkronpy[apprise]'") from None
 
     _APPRISE_LOG.propagate = False  # its warnings become part of the error, and its debug messages contain the URL
     asset = apprise.AppriseAsset(
@@ -93,19 +95,19 @@ def _parse_services(url: str) -> list[Any]:
         interpret_emojis=False,
         interpret_escapes=False,
         storage_mode="memory",
-        service_timeout=TIMEOUT - 10,
+        service_timeout=DELIVERY_TIMEOUT_SECONDS - 10,
     )
     services = apprise.Apprise(asset=asset)
     if not services.add(url):
-        raise NotSent(f"{_service_label(url)} can't be used: check the URL with https://appriseit.com/services")
+        raise DeliveryError(f"{_service_label(url)} can't be used: check the URL with https://appriseit.com/services")
     return [*services]
 
 
-def _send(url: str, service: Any, message: Message) -> None:
+def _send(url: str, service: Any, message: AlertMessage) -> None:
     """Send the message as plain text."""
     import apprise
 
-    text = fitted(message, lambda version: _render_text(service, version), lambda text: _fits(service, text))
+    text = shorten_to_fit(message, lambda version: _render_text(service, version), lambda text: _fits(service, text))
     good = message.tone is Tone.GOOD
     result = apprise.Apprise(service, asset=service.asset).notify(
         title=text.title,
@@ -115,7 +117,9 @@ def _send(url: str, service: Any, message: Message) -> None:
     )
     if not result:
         why = "; ".join(entry.message for entry in result.logs())
-        raise NotSent(f"{_service_label(url)} did not take the message{quoted(why, [url.partition('://')[2]])}")
+        raise DeliveryError(
+            f"{_service_label(url)} did not take the message{quote_response(why, [url.partition('://')[2]])}"
+        )
 
 
 # ---- Keeps to the lengths that Apprise knows for each service.
@@ -126,18 +130,18 @@ class _AppriseText(NamedTuple):
     body: str
 
 
-def _render_text(service: Any, message: Message) -> _AppriseText:
-    title, body = harmless(message.title), harmless(body_text(message).strip())
+def _render_text(service: Any, message: AlertMessage) -> _AppriseText:
+    title, body = defuse_markup(message.title), defuse_markup(body_text(message).strip())
     if not body:
-        return _AppriseText("", clipped(title, service.body_maxlen))
-    return _AppriseText(clipped(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)
+        return _AppriseText("", truncate(title, service.body_maxlen))
+    return _AppriseText(truncate(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)
 
 
 def _fits(service: Any, text: _AppriseText) -> bool:
     """Return whether the service accepts the text. Its way of counting is unknown, so count bytes, with the title."""
     if service.overflow_mode == "split":  # the URL asks for several messages
         return True
-    limit = ntfy.BYTES if type(service).__name__ == "NotifyNtfy" else service.body_maxlen
+    limit = ntfy.MAX_BODY_BYTES if type(service).__name__ == "NotifyNtfy" else service.body_maxlen
     whole = f"{text.title}\r\n{text.body}"
     return len(whole.encode()) <= limit and not 0 < service.body_max_line_count <= whole.count("\n")
 
@@ -145,7 +149,7 @@ def _fits(service: Any, text: _AppriseText) -> bool:
 # ---- Clients of paging services. An incident key in the URL is ignored, because all jobs would share one incident.
 
 
-def _build_pagerduty_api(service: Any) -> Desk:
+def _build_pagerduty_api(service: Any) -> IncidentApi:
     options = {
         "source": service.source != "Apprise" and service.source,
         "component": service.component != "Notification" and service.component,
@@ -154,11 +158,11 @@ def _build_pagerduty_api(service: Any) -> Desk:
         "severity": service.severity,
     }
     fixed = {name: value for name, value in options.items() if value}
-    links = (Link("Link", service.click),) if service.click else ()
-    return PagerDutyDesk(service.integration_key, service.region_name, fixed, service.details, links)
+    links = (MessageLink("Link", service.click),) if service.click else ()
+    return PagerDutyApi(service.integration_key, service.region_name, fixed, service.details, links)
 
 
-def _build_opsgenie_api(service: Any, api_class: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
+def _build_opsgenie_api(service: Any, api_class: type[OpsgenieApi] = OpsgenieApi) -> IncidentApi:
     options = {
         "responders": service.targets,
         "tags": service.parse_url(service.url()).get("tags"),
@@ -173,5 +177,5 @@ def _build_opsgenie_api(service: Any, api_class: type[OpsgenieDesk] = OpsgenieDe
 _INCIDENT_API_BUILDERS: Final = {
     "NotifyPagerDuty": _build_pagerduty_api,
     "NotifyOpsgenie": _build_opsgenie_api,
-    "NotifyJira": partial(_build_opsgenie_api, api_class=JsmDesk),
+    "NotifyJira": partial(_build_opsgenie_api, api_class=JsmApi),
 }

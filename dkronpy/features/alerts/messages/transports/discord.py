@@ -8,13 +8,13 @@ from typing import Final
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, Refused, post
+from dkronpy.features.alerts.messages.http import Json, ReceiverStatusError, post
 from dkronpy.features.alerts.messages.markup import Markdown, main_links, without_links
-from dkronpy.features.alerts.messages.message import Link, Message, Section
-from dkronpy.features.alerts.messages.shortening import fitted, length
-from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit, utf16_length
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 # Discord sets these limits.
 _MAX_EMBEDS: Final = 10
@@ -29,57 +29,58 @@ _QUERY_PARAMETERS: Final = {"wait": "true", "with_components": "true"}
 _MARKDOWN: Final = Markdown()
 
 
-class DiscordCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class DiscordTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         parts = urlsplit(channel.discord)
         url = parts._replace(query=urlencode(dict(parse_qsl(parts.query)) | _QUERY_PARAMETERS)).geturl()
         try:
-            await post(url, fitted(outgoing.message, _build_body, _fits), "Discord")
-        except Refused as error:
+            await post(url, shorten_to_fit(outgoing.message, _build_body, _fits), "Discord")
+        except ReceiverStatusError as error:
             if "unknown webhook" in str(error).lower():  # Discord restricts clients that call deleted hooks
                 error.retry_after = math.inf
             raise
 
 
-TRANSPORT: Final = DiscordCourier
+TRANSPORT: Final = DiscordTransport
 
 
-def _build_body(message: Message) -> Json:
+def _build_body(message: AlertMessage) -> Json:
     links = [*filter(_can_be_button, main_links(message))][:_MAX_BUTTONS]
     # In Discord's API, type 2 with style 5 is a link button, and type 1 is a row of buttons.
     buttons = [{"type": 2, "style": 5, "label": link.text, "url": link.url} for link in links]
-    sections = (*without_links(message, links).sections, Section(text=" ".join(message.notes)))
+    sections = (*without_links(message, links).sections, MessageSection(text=" ".join(message.notes)))
     embeds = [embed for embed in map(_build_embed, sections) if embed["description"] or embed["fields"]]
     return {
-        "content": f"**{_MARKDOWN.line(message.title)}**",
+        "content": f"**{_MARKDOWN.format_line(message.title)}**",
         "embeds": [{**embed, "color": int(message.colour[1:], 16)} for embed in embeds],
         "components": [{"type": 1, "components": buttons}] if buttons else [],
         "allowed_mentions": {"parse": []},
     }
 
 
-def _can_be_button(link: Link) -> bool:
+def _can_be_button(link: MessageLink) -> bool:
     # Discord refuses the whole message if a button's host has no domain.
     has_domain = re.search(r"\.[a-z]{2,}$", urlsplit(link.url).hostname or "") is not None
     return has_domain and len(link.url) <= _MAX_BUTTON_URL_CHARS
 
 
-def _build_embed(section: Section) -> Json:
-    facts = ((label, _MARKDOWN.line(one_line(value))) for label, value in section.facts)
+def _build_embed(section: MessageSection) -> Json:
+    facts = ((label, _MARKDOWN.format_line(to_single_line(value))) for label, value in section.facts)
     return {
-        "description": _MARKDOWN.text(section),
+        "description": _MARKDOWN.format_section(section),
         "fields": [{"name": label, "value": value, "inline": True} for label, value in facts if value],
     }
 
 
 def _fits(body: Json) -> bool:
     embeds = body["embeds"]
-    descriptions = [length(embed["description"]) for embed in embeds]
+    descriptions = [utf16_length(embed["description"]) for embed in embeds]
     fields = [field for embed in embeds for field in embed["fields"]]
     return (
         len(embeds) <= _MAX_EMBEDS
         and all(len(embed["fields"]) <= _MAX_FIELDS_PER_EMBED for embed in embeds)
         and all(description <= _MAX_DESCRIPTION_CHARS for description in descriptions)
-        and all(length(field["value"]) <= _MAX_FIELD_CHARS for field in fields)
-        and sum(descriptions) + sum(length(field["name"] + field["value"]) for field in fields) <= _MAX_TOTAL_CHARS
+        and all(utf16_length(field["value"]) <= _MAX_FIELD_CHARS for field in fields)
+        and sum(descriptions) + sum(utf16_length(field["name"] + field["value"]) for field in fields)
+        <= _MAX_TOTAL_CHARS
     )

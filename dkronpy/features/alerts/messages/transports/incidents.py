@@ -11,14 +11,14 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.outage import Occasion, Problem
-from dkronpy.features.alerts.messages.facts import Facts, JobFacts
-from dkronpy.features.alerts.messages.http import NotSent
-from dkronpy.features.alerts.messages.message import Link, Message, body_text, harmless
-from dkronpy.features.alerts.messages.shortening import fitted, length
-from dkronpy.features.alerts.messages.transports import Courier, Letter, Severity, severity_of
-from dkronpy.features.alerts.messages.writing import write
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.core.model.outage import NotificationReason, OutageKind
+from dkronpy.features.alerts.messages.facts import MessageFacts, SubjectFacts
+from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, body_text, defuse_markup
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit, utf16_length
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage, Severity, severity_of
+from dkronpy.features.alerts.messages.writing import write_message
+from dkronpy.features.alerts.model.notification import NotificationSubject
 
 _MAX_KEY_CHARS: Final = 255
 """This is PagerDuty's limit, the lowest of all services."""
@@ -32,31 +32,33 @@ class Incident(NamedTuple):
     """One job or alarm with its own message. `key` identifies the incident at the service."""
 
     key: str
-    subject: Subject
-    message: Message
-    facts: Facts
+    subject: NotificationSubject
+    message: AlertMessage
+    facts: MessageFacts
 
     @property
     def title(self) -> str:
-        return harmless(self.message.title)
+        return defuse_markup(self.message.title)
 
     @property
     def text(self) -> str:
         """The message's body. Mentions are disabled, because services forward the text to chats."""
-        return fitted(
-            self.message, lambda message: harmless(body_text(message)), lambda text: length(text) <= _MAX_TEXT_CHARS
+        return shorten_to_fit(
+            self.message,
+            lambda message: defuse_markup(body_text(message)),
+            lambda text: utf16_length(text) <= _MAX_TEXT_CHARS,
         )
 
     @property
-    def links(self) -> tuple[Link, ...]:
+    def links(self) -> tuple[MessageLink, ...]:
         return tuple(link for section in self.message.sections for link in section.links)
 
     @property
     def severity(self) -> Severity:
-        return Severity.LOW if self.subject.outage.problem is Problem.TEST else severity_of(self.subject)
+        return Severity.LOW if self.subject.outage.problem is OutageKind.TEST else severity_of(self.subject)
 
 
-class Desk(ABC):
+class IncidentApi(ABC):
     """The client of a paging service. All methods raise DeliveryError, and do nothing if nothing has to change."""
 
     @abstractmethod
@@ -81,20 +83,20 @@ class Desk(ABC):
 _Operation = Callable[[Incident], Awaitable[None]]
 
 
-class IncidentCourier(Courier):
+class IncidentTransport(ChannelTransport):
     """A transport that remembers which events of a message were delivered, so that a retry only sends the rest."""
 
     def __init__(self) -> None:
         self._delivered: dict[str, set[tuple[str, bool]]] = {}
         """The delivered events by message id, each as (subject key, whether the event reported a recovery)."""
 
-    async def report(self, api: Desk, outgoing: Letter) -> None:
+    async def send_events(self, api: IncidentApi, outgoing: OutgoingMessage) -> None:
         """Send an event for each subject, the most severe first. Raises DeliveryError."""
         delivered = self._delivered.setdefault(outgoing.id, set())
         if len(self._delivered) > _MAX_REMEMBERED_MESSAGES:
             del self._delivered[next(iter(self._delivered))]
         # If several subjects have the same key, the last one is the most recent.
-        newest = {job.subject.key: job for job in outgoing.facts.jobs}
+        newest = {job.subject.key: job for job in outgoing.facts.subjects}
         due = [job for key, job in newest.items() if (key, bool(job.subject.ended)) not in delivered]
         jobs = iter(sorted(due, key=lambda job: (bool(job.subject.ended), -severity_of(job.subject))))
         async with asyncio.TaskGroup() as group:
@@ -105,35 +107,35 @@ class IncidentCourier(Courier):
 
 
 async def _send(
-    api: Desk, outgoing: Letter, jobs: Iterator[JobFacts], delivered: set[tuple[str, bool]]
-) -> NotSent | None:
+    api: IncidentApi, outgoing: OutgoingMessage, jobs: Iterator[SubjectFacts], delivered: set[tuple[str, bool]]
+) -> DeliveryError | None:
     """Send events from the shared iterator `jobs` until one fails, and return its error. Several of these tasks run at
     once, so a refused event blocks no other, and a service that is down gets only a few requests."""
     for job in jobs:
         try:
             await _choose_operation(api, job.subject)(_build_incident(outgoing, job))
-        except NotSent as error:
+        except DeliveryError as error:
             return error
         delivered.add((job.subject.key, bool(job.subject.ended)))
     return None
 
 
-def _choose_operation(api: Desk, subject: Subject) -> _Operation:
-    if subject.outage.problem is Problem.TEST:
+def _choose_operation(api: IncidentApi, subject: NotificationSubject) -> _Operation:
+    if subject.outage.problem is OutageKind.TEST:
         return api.test
     # Resolve even an incident that seems never to have been opened: a failed attempt may have reached the service.
-    if subject.ended or subject.occasion is Occasion.CLOSED:
+    if subject.ended or subject.occasion is NotificationReason.CLOSED:
         return api.resolve
-    if subject.occasion is Occasion.TAKEN:
+    if subject.occasion is NotificationReason.TAKEN:
         return api.acknowledge
-    return api.renew if subject.anew or subject.occasion is Occasion.RETURNED else api.trigger
+    return api.renew if subject.anew or subject.occasion is NotificationReason.RETURNED else api.trigger
 
 
-def _build_incident(outgoing: Letter, job: JobFacts) -> Incident:
+def _build_incident(outgoing: OutgoingMessage, job: SubjectFacts) -> Incident:
     subject = job.subject
     single = replace(outgoing.facts.notification, subjects=(subject,), more=0, last=False, digest=False)
-    facts = replace(outgoing.facts, notification=single, jobs=(job,))
-    key = outgoing.id if subject.outage.problem is Problem.TEST else subject.key  # a job may have the test's name
+    facts = replace(outgoing.facts, notification=single, subjects=(job,))
+    key = outgoing.id if subject.outage.problem is OutageKind.TEST else subject.key  # a job may have the test's name
     if len(key) > _MAX_KEY_CHARS:
         key = f"{key[: _MAX_KEY_CHARS - 17]} {sha256(key.encode()).hexdigest()[:16]}"
-    return Incident(key, subject, write(facts), facts)
+    return Incident(key, subject, write_message(facts), facts)

@@ -5,25 +5,25 @@ from __future__ import annotations
 from typing import ClassVar, Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.transports import Letter
-from dkronpy.features.alerts.messages.transports.incidents import IncidentCourier
-from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieDesk
+from dkronpy.features.alerts.messages.transports import OutgoingMessage
+from dkronpy.features.alerts.messages.transports.incidents import IncidentTransport
+from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieApi
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.features.alerts.model.channel_kinds import JSM_SERVER
+from dkronpy.features.alerts.model.channel_kinds import JSM_SERVER_URL
 
-REGIONS: Final = {"us": JSM_SERVER, "eu": JSM_SERVER}
+REGION_URLS: Final = {"us": JSM_SERVER_URL, "eu": JSM_SERVER_URL}
 """A channel that is set up through the Apprise library names a region, although all regions have the same URL."""
 
 
-class JsmDesk(OpsgenieDesk):
+class JsmApi(OpsgenieApi):
     service: ClassVar[str] = "Jira Service Management"
-    regions: ClassVar[dict[str, str]] = REGIONS
+    regions: ClassVar[dict[str, str]] = REGION_URLS
 
 
-class JsmCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class JsmTransport(IncidentTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.jsm is not None
-        await self.report(JsmDesk(channel.jsm.key, channel.jsm.server), outgoing)
+        await self.send_events(JsmApi(channel.jsm.key, channel.jsm.server), outgoing)
 
 
-TRANSPORT: Final = JsmCourier
+TRANSPORT: Final = JsmTransport

@@ -5,49 +5,50 @@ from __future__ import annotations
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, post, size
+from dkronpy.features.alerts.messages.http import Json, json_size, post
 from dkronpy.features.alerts.messages.markup import Markdown
-from dkronpy.features.alerts.messages.message import Message, Section
-from dkronpy.features.alerts.messages.shortening import fitted
-from dkronpy.features.alerts.messages.transports import Courier, Letter, Severity
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageSection
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage, Severity
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 _MAX_BODY_BYTES: Final = 16_383
 """This is Mattermost's limit for the text of a post. Attachments may be longer, but nobody would read them."""
 
 
 class _MattermostMarkdown(Markdown):
-    def escaped(self, line: str) -> str:
+    def escape(self, line: str) -> str:
         # Mattermost turns `<URL|text>` into a link even after a backslash.
-        return super().escaped(line).replace("\\<", "&lt;")
+        return super().escape(line).replace("\\<", "&lt;")
 
 
 _MARKUP: Final = _MattermostMarkdown()
 
 
-class MattermostCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
-        body = fitted(outgoing.message, _build_body, lambda body: size(body) <= _MAX_BODY_BYTES)
+class MattermostTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
+        body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= _MAX_BODY_BYTES)
         if outgoing.severity is Severity.HIGH:
             body["priority"] = {"priority": "urgent"}
         await post(channel.mattermost, body, "Mattermost")
 
 
-TRANSPORT: Final = MattermostCourier
+TRANSPORT: Final = MattermostTransport
 
 
-def _build_body(message: Message) -> Json:
+def _build_body(message: AlertMessage) -> Json:
     attachments = [{"color": message.colour, **_build_attachment(section)} for section in message.sections]
     if message.notes:
-        attachments.append({"text": "\n".join(map(_MARKUP.line, message.notes))})
-    return {"text": f"#### {_MARKUP.line(message.title)}", "attachments": attachments}
+        attachments.append({"text": "\n".join(map(_MARKUP.format_line, message.notes))})
+    return {"text": f"#### {_MARKUP.format_line(message.title)}", "attachments": attachments}
 
 
-def _build_attachment(section: Section) -> Json:
+def _build_attachment(section: MessageSection) -> Json:
     return {
-        "text": _MARKUP.text(section),
+        "text": _MARKUP.format_section(section),
         "fields": [
-            {"title": label, "value": _MARKUP.line(one_line(value)), "short": True} for label, value in section.facts
+            {"title": label, "value": _MARKUP.format_line(to_single_line(value)), "short": True}
+            for label, value in section.facts
         ],
     }

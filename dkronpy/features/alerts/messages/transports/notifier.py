@@ -5,31 +5,35 @@ from __future__ import annotations
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import NotSent, quoted
-from dkronpy.features.alerts.messages.transports import Courier, Letter
-from dkronpy.features.alerts.model.channel import Channel, notifier_fault
+from dkronpy.features.alerts.messages.http import DeliveryError, quote_response
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
+from dkronpy.features.alerts.model.channel import Channel, find_notifier_problem
 from dkronpy.features.alerts.model.channel_secrets import split_secrets
 from dkronpy.plugins import Failed
 from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work
 
-TIMEOUT: Final = 50.0
+DELIVERY_TIMEOUT_SECONDS: Final = 50.0
 
 
-class NotifierCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
-        if fault := notifier_fault(channel.notifier):
-            raise NotSent(f"notifier {fault}")
+class PluginTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
+        if fault := find_notifier_problem(channel.notifier):
+            raise DeliveryError(f"notifier {fault}")
         try:
-            await work(Task("notifier", channel.notifier, channel.notifier_config, outgoing.as_json(), TIMEOUT))
+            await work(
+                Task(
+                    "notifier", channel.notifier, channel.notifier_config, outgoing.as_json(), DELIVERY_TIMEOUT_SECONDS
+                )
+            )
         except Failed as error:
             secrets = split_secrets(channel)[1].values()
-            why = quoted(str(error), secrets, 500)
-            raise NotSent(f"notifier {channel.notifier} did not deliver the message{why}") from None
+            why = quote_response(str(error), secrets, 500)
+            raise DeliveryError(f"notifier {channel.notifier} did not deliver the message{why}") from None
 
     @staticmethod
-    def fault(channel: Channel, settings: Settings) -> str:
-        return notifier_fault(channel.notifier)
+    def find_setup_problem(channel: Channel, settings: Settings) -> str:
+        return find_notifier_problem(channel.notifier)
 
 
-TRANSPORT: Final = NotifierCourier
+TRANSPORT: Final = PluginTransport

@@ -6,25 +6,25 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, post, size
+from dkronpy.features.alerts.messages.http import Json, json_size, post
 from dkronpy.features.alerts.messages.markup import main_links, without_links
-from dkronpy.features.alerts.messages.message import Message, Tone, body_text
-from dkronpy.features.alerts.messages.shortening import fitted
-from dkronpy.features.alerts.messages.transports import Courier, Letter, Severity
+from dkronpy.features.alerts.messages.message import AlertMessage, Tone, body_text
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage, Severity
 from dkronpy.features.alerts.model.channel import Channel
 
-BYTES: Final = 3800
+MAX_BODY_BYTES: Final = 3800
 """ntfy turns a text of over 4,096 bytes into a file, and the push services of phones take about 4,000 in all."""
 _MAX_BUTTONS: Final = 3
 _PRIORITIES: Final = {Severity.HIGH: 5, Severity.NORMAL: 3, Severity.LOW: 2}
 
 
-class NtfyCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class NtfyTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.ntfy is not None
         parts, token = urlsplit(channel.ntfy.url), channel.ntfy.token
         root, _, topic = parts.path.rstrip("/").rpartition("/")
-        body = fitted(outgoing.message, _build_body, lambda body: size(body) <= BYTES)
+        body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= MAX_BODY_BYTES)
         await post(
             parts._replace(path=f"{root}/").geturl(),
             {**body, "topic": topic, "priority": _PRIORITIES[outgoing.severity]},
@@ -34,10 +34,10 @@ class NtfyCourier(Courier):
         )
 
 
-TRANSPORT: Final = NtfyCourier
+TRANSPORT: Final = NtfyTransport
 
 
-def _build_body(message: Message) -> Json:
+def _build_body(message: AlertMessage) -> Json:
     links = main_links(message)[:_MAX_BUTTONS]
     return {
         "title": message.title,

@@ -11,14 +11,22 @@ from urllib.parse import quote
 import msgspec
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, NotSent, Refused, decoded, get, post, quoted
-from dkronpy.features.alerts.messages.shortening import clipped
-from dkronpy.features.alerts.messages.transports import Letter, Severity
-from dkronpy.features.alerts.messages.transports.incidents import Desk, Incident, IncidentCourier
+from dkronpy.features.alerts.messages.http import (
+    DeliveryError,
+    Json,
+    ReceiverStatusError,
+    decode_response,
+    get,
+    post,
+    quote_response,
+)
+from dkronpy.features.alerts.messages.shortening import truncate
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, Severity
+from dkronpy.features.alerts.messages.transports.incidents import Incident, IncidentApi, IncidentTransport
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
-REGIONS: Final = {"us": "https://api.opsgenie.com", "eu": "https://api.eu.opsgenie.com"}
+REGION_URLS: Final = {"us": "https://api.opsgenie.com", "eu": "https://api.eu.opsgenie.com"}
 _PRIORITIES: Final = {Severity.HIGH: "P1", Severity.NORMAL: "P3", Severity.LOW: "P4"}
 _MAX_MESSAGE_CHARS: Final = 130
 _MAX_USER_CHARS: Final = 100
@@ -39,15 +47,15 @@ class _RequestStatus(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class OpsgenieDesk(Desk):
+class OpsgenieApi(IncidentApi):
     """A client of Opsgenie. `server` is a region or a URL, and `extra_fields` are added to every alert."""
 
     service: ClassVar[str] = "Opsgenie"
-    regions: ClassVar[dict[str, str]] = REGIONS
+    regions: ClassVar[dict[str, str]] = REGION_URLS
 
     key: str = field(repr=False)
     server: str
-    fixed: Json = field(default_factory=Json)
+    extra_fields: Json = field(default_factory=Json)
 
     async def trigger(self, incident: Incident) -> None:
         await self._create(incident)
@@ -57,7 +65,7 @@ class OpsgenieDesk(Desk):
         await self._create(incident)
 
     async def acknowledge(self, incident: Incident) -> None:
-        user = clipped(one_line(incident.subject.by), _MAX_USER_CHARS) or "dkron"
+        user = truncate(to_single_line(incident.subject.by), _MAX_USER_CHARS) or "dkron"
         await self._post_action("acknowledge", incident, user=user)
 
     async def resolve(self, incident: Incident) -> None:
@@ -66,31 +74,35 @@ class OpsgenieDesk(Desk):
     async def test(self, incident: Incident) -> None:
         outcome = await self._wait_for(await self._create(incident))
         if outcome is not None and not outcome.is_success:
-            why = quoted(outcome.status, [self.key])
-            raise NotSent(f"{self.service} took the request, but made no alert: check the integration's rules{why}")
+            why = quote_response(outcome.status, [self.key])
+            raise DeliveryError(
+                f"{self.service} took the request, but made no alert: check the integration's rules{why}"
+            )
         await self._post_action("close", incident)
 
     async def _wait_for(self, response: bytes) -> _RequestOutcome | None:
         """Poll until a request has taken effect. Opsgenie works asynchronously, so the next request could overtake it.
         Return None if the outcome stays unknown, which is always the case for a key without read access."""
-        url = self._url(f"/requests/{quote(decoded(response, _AcceptedRequest, self.service).request_id, safe='')}")
+        url = self._url(
+            f"/requests/{quote(decode_response(response, _AcceptedRequest, self.service).request_id, safe='')}"
+        )
         for delay in _POLL_DELAYS_SECONDS:
             await asyncio.sleep(delay)
-            with suppress(Refused):
+            with suppress(ReceiverStatusError):
                 status = await get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
-                return decoded(status, _RequestStatus, self.service).data
+                return decode_response(status, _RequestStatus, self.service).data
         return None
 
     async def _create(self, incident: Incident) -> bytes:
         alert = {
-            "message": clipped(incident.title, _MAX_MESSAGE_CHARS),
+            "message": truncate(incident.title, _MAX_MESSAGE_CHARS),
             "alias": _alias(incident),
             "description": incident.text,
             "priority": _PRIORITIES[incident.severity],
             "entity": incident.key,
             "details": {link.text: link.url for link in incident.links},
         }
-        return await self._post("", alert | self.fixed)
+        return await self._post("", alert | self.extra_fields)
 
     async def _post_action(self, action: str, incident: Incident, **fields: str) -> bytes:
         path = f"/{quote(_alias(incident), safe='')}/{action}?identifierType=alias"
@@ -110,10 +122,10 @@ def _alias(incident: Incident) -> str:
     return incident.key.replace("/", ":")
 
 
-class OpsgenieCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class OpsgenieTransport(IncidentTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.opsgenie is not None
-        await self.report(OpsgenieDesk(channel.opsgenie.key, channel.opsgenie.server), outgoing)
+        await self.send_events(OpsgenieApi(channel.opsgenie.key, channel.opsgenie.server), outgoing)
 
 
-TRANSPORT: Final = OpsgenieCourier
+TRANSPORT: Final = OpsgenieTransport

@@ -8,24 +8,24 @@ from typing import Final
 
 from dkronpy.cluster.config import Settings
 from dkronpy.features.alerts.messages.http import Json, post
-from dkronpy.features.alerts.messages.message import Link
-from dkronpy.features.alerts.messages.transports import Letter, Severity
-from dkronpy.features.alerts.messages.transports.incidents import Desk, Incident, IncidentCourier
+from dkronpy.features.alerts.messages.message import MessageLink
+from dkronpy.features.alerts.messages.transports import OutgoingMessage, Severity
+from dkronpy.features.alerts.messages.transports.incidents import Incident, IncidentApi, IncidentTransport
 from dkronpy.features.alerts.model.channel import Channel
 
-REGIONS: Final = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
+REGION_URLS: Final = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
 _SEVERITIES: Final = {Severity.HIGH: "critical", Severity.NORMAL: "error", Severity.LOW: "warning"}
 
 
 @dataclass(frozen=True)
-class PagerDutyDesk(Desk):
+class PagerDutyApi(IncidentApi):
     """A client of PagerDuty. `server` is a region or a URL. The last three fields are added to every incident."""
 
     key: str = field(repr=False)
     server: str
-    fixed: Mapping[str, str] = field(default_factory=dict[str, str])
+    extra_fields: Mapping[str, str] = field(default_factory=dict[str, str])
     details: Mapping[str, str] = field(default_factory=dict[str, str])
-    links: tuple[Link, ...] = ()
+    links: tuple[MessageLink, ...] = ()
 
     async def trigger(self, incident: Incident) -> None:
         subject = incident.subject
@@ -37,7 +37,7 @@ class PagerDutyDesk(Desk):
             "class": subject.outage.problem,
             **({"group": subject.owner} if subject.owner else {}),
             "custom_details": {"message": incident.text, **self.details},
-            **self.fixed,
+            **self.extra_fields,
         }
         links = [{"href": link.url, "text": link.text} for link in (*incident.links, *self.links)]
         await self._send("trigger", incident, {"payload": payload, "links": links, "client": "dkron"})
@@ -58,15 +58,15 @@ class PagerDutyDesk(Desk):
         await self.resolve(incident)
 
     async def _send(self, action: str, incident: Incident, fields: Json) -> None:
-        server = REGIONS.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/enqueue")
+        server = REGION_URLS.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/enqueue")
         event = {"routing_key": self.key, "event_action": action, "dedup_key": incident.key, **fields}
         await post(f"{server}/v2/enqueue", event, "PagerDuty", secrets=[self.key])
 
 
-class PagerDutyCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class PagerDutyTransport(IncidentTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.pagerduty is not None
-        await self.report(PagerDutyDesk(channel.pagerduty.key, channel.pagerduty.server), outgoing)
+        await self.send_events(PagerDutyApi(channel.pagerduty.key, channel.pagerduty.server), outgoing)
 
 
-TRANSPORT: Final = PagerDutyCourier
+TRANSPORT: Final = PagerDutyTransport

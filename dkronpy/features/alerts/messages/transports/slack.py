@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, post, size
-from dkronpy.features.alerts.messages.markup import Mrkdwn
-from dkronpy.features.alerts.messages.message import Message, Section, harmless
-from dkronpy.features.alerts.messages.shortening import clipped, fitted, length
-from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.messages.http import Json, json_size, post
+from dkronpy.features.alerts.messages.markup import SlackMarkup
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageSection, defuse_markup
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit, truncate, utf16_length
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import to_single_line
 
 _MAX_HEADER_CHARS: Final = 150
 _MAX_TEXT_CHARS: Final = 3000
@@ -23,40 +23,43 @@ _MAX_FIELDS_PER_BLOCK: Final = 10
 # Slack documents 50 blocks and no total size, but its users report that it refuses more than these two limits.
 _MAX_BLOCKS: Final = 20
 _MAX_BODY_BYTES: Final = 12_000
-_MARKUP: Final = Mrkdwn()
+_MARKUP: Final = SlackMarkup()
 
 
-class SlackCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
-        await post(channel.slack, fitted(outgoing.message, _build_body, _fits), "Slack")
+class SlackTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
+        await post(channel.slack, shorten_to_fit(outgoing.message, _build_body, _fits), "Slack")
 
 
-TRANSPORT: Final = SlackCourier
+TRANSPORT: Final = SlackTransport
 
 
-def _build_body(message: Message) -> Json:
+def _build_body(message: AlertMessage) -> Json:
     blocks = [block for section in message.sections for block in _build_blocks(section)]
     if message.notes:
-        blocks.append({"type": "context", "elements": [_text_object("\n".join(map(_MARKUP.line, message.notes)))]})
-    title = clipped(harmless(message.title), _MAX_HEADER_CHARS)
+        blocks.append(
+            {"type": "context", "elements": [_text_object("\n".join(map(_MARKUP.format_line, message.notes)))]}
+        )
+    title = truncate(defuse_markup(message.title), _MAX_HEADER_CHARS)
     # Phones show `text` in their notifications. The blocks go into an attachment, because only that can have a colour.
     return {
-        "text": _MARKUP.line(message.title),
+        "text": _MARKUP.format_line(message.title),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": title, "emoji": False}}],
         "attachments": [{"color": message.colour, "blocks": blocks}] if blocks else [],
         "unfurl_links": False,
     }
 
 
-def _build_blocks(section: Section) -> Iterator[Json]:
-    if head := _MARKUP.head(section):
+def _build_blocks(section: MessageSection) -> Iterator[Json]:
+    if head := _MARKUP.format_heading(section):
         yield {"type": "section", "text": _text_object(head)}
     fields = [
-        _text_object(f"*{_MARKUP.line(label)}*\n{_MARKUP.line(one_line(value))}") for label, value in section.facts
+        _text_object(f"*{_MARKUP.format_line(label)}*\n{_MARKUP.format_line(to_single_line(value))}")
+        for label, value in section.facts
     ]
     for start in range(0, len(fields), _MAX_FIELDS_PER_BLOCK):
         yield {"type": "section", "fields": fields[start : start + _MAX_FIELDS_PER_BLOCK]}
-    for paragraph in filter(None, _MARKUP.paragraphs(section)):
+    for paragraph in filter(None, _MARKUP.format_paragraphs(section)):
         yield {"type": "section", "text": _text_object(paragraph)}
 
 
@@ -71,7 +74,9 @@ def _fits(body: Json) -> bool:
     texts += [text for block in blocks for text in block.get("elements", ())]
     return (
         len(blocks) <= _MAX_BLOCKS
-        and size(body) <= _MAX_BODY_BYTES
-        and all(length(text["text"]) <= _MAX_TEXT_CHARS for text in texts)
-        and all(length(field["text"]) <= _MAX_FIELD_CHARS for block in blocks for field in block.get("fields", ()))
+        and json_size(body) <= _MAX_BODY_BYTES
+        and all(utf16_length(text["text"]) <= _MAX_TEXT_CHARS for text in texts)
+        and all(
+            utf16_length(field["text"]) <= _MAX_FIELD_CHARS for block in blocks for field in block.get("fields", ())
+        )
     )

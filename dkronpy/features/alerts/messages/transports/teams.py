@@ -7,12 +7,18 @@ from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import Json, NotSent, post, size
-from dkronpy.features.alerts.messages.message import MAX_TEXT, Message, Section, Tone, harmless
-from dkronpy.features.alerts.messages.shortening import fitted
-from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.messages.http import DeliveryError, Json, json_size, post
+from dkronpy.features.alerts.messages.message import (
+    MAX_PARAGRAPH_CHARS,
+    AlertMessage,
+    MessageSection,
+    Tone,
+    defuse_markup,
+)
+from dkronpy.features.alerts.messages.shortening import shorten_to_fit
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
 from dkronpy.features.alerts.model.channel import Channel
-from dkronpy.util.plain_text import one_line, plain
+from dkronpy.util.plain_text import sanitize_text, to_single_line
 
 _MAX_BODY_BYTES: Final = 20_000
 """Teams allows about 28 KB, including what it adds. The web hook accepts more, but the workflow then fails silently."""
@@ -20,18 +26,18 @@ _REFUSAL_PATTERN: Final = re.compile(rb"endpoint returned HTTP error (\d{3})")
 """The web hook of a Teams connector reports a failure with this text, although its status is 200."""
 
 
-class TeamsCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
-        body = fitted(outgoing.message, _build_body, lambda body: size(body) <= _MAX_BODY_BYTES)
+class TeamsTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
+        body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= _MAX_BODY_BYTES)
         response = await post(channel.teams, body, "Teams")
         if refused := _REFUSAL_PATTERN.search(response):
-            raise NotSent(f"the web hook took the message, but Teams answered {refused[1].decode()}")
+            raise DeliveryError(f"the web hook took the message, but Teams answered {refused[1].decode()}")
 
 
-TRANSPORT: Final = TeamsCourier
+TRANSPORT: Final = TeamsTransport
 
 
-def _build_body(message: Message) -> Json:
+def _build_body(message: AlertMessage) -> Json:
     head = {
         "type": "Container",
         "style": "good" if message.tone is Tone.GOOD else "attention",
@@ -39,7 +45,7 @@ def _build_body(message: Message) -> Json:
         "items": [_text_block(message.title, weight="Bolder", size="Medium")],
     }
     parts = [part for section in message.sections for part in _card_elements(section)]
-    notes = [_text_block(one_line(note), isSubtle=True, size="Small") for note in message.notes]
+    notes = [_text_block(to_single_line(note), isSubtle=True, size="Small") for note in message.notes]
     card = {
         "type": "AdaptiveCard",
         "version": "1.4",
@@ -47,25 +53,27 @@ def _build_body(message: Message) -> Json:
         "msteams": {"width": "Full"},
     }
     attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": None, "content": card}
-    return {"type": "message", "summary": harmless(message.title), "attachments": [attachment]}
+    return {"type": "message", "summary": defuse_markup(message.title), "attachments": [attachment]}
 
 
-def _card_elements(section: Section) -> Iterator[Json]:
+def _card_elements(section: MessageSection) -> Iterator[Json]:
     if section.title:
-        yield {**_text_block(one_line(section.title), weight="Bolder"), "separator": True}
+        yield {**_text_block(to_single_line(section.title), weight="Bolder"), "separator": True}
     if section.text:
-        yield _text_block(one_line(section.text, MAX_TEXT))
+        yield _text_block(to_single_line(section.text, MAX_PARAGRAPH_CHARS))
     if section.facts:
-        facts = [{"title": label, "value": harmless(one_line(value))} for label, value in section.facts]
+        facts = [{"title": label, "value": defuse_markup(to_single_line(value))} for label, value in section.facts]
         yield {"type": "FactSet", "facts": facts}
     if section.items:
-        lines = filter(None, (section.caption, *(f"• {one_line(item)}" for item in section.items)))
+        lines = filter(None, (section.caption, *(f"• {to_single_line(item)}" for item in section.items)))
         yield {"type": "Container", "items": [{**_text_block(line), "spacing": "None"} for line in lines]}
     if section.output:
-        code = (_text_block(line, fontType="Monospace", size="Small") for line in plain(section.output).split("\n"))
+        code = (
+            _text_block(line, fontType="Monospace", size="Small") for line in sanitize_text(section.output).split("\n")
+        )
         yield {"type": "Container", "style": "emphasis", "items": [{**line, "spacing": "None"} for line in code]}
     if section.advice:
-        yield _text_block(one_line(section.advice, MAX_TEXT))
+        yield _text_block(to_single_line(section.advice, MAX_PARAGRAPH_CHARS))
     if section.links:
         actions = [{"type": "Action.OpenUrl", "title": link.text, "url": link.url} for link in section.links]
         yield {"type": "ActionSet", "actions": actions}
@@ -73,4 +81,4 @@ def _card_elements(section: Section) -> Iterator[Json]:
 
 def _text_block(text: str, **style: object) -> Json:
     # Unlike a `TextBlock`, a `TextRun` does not interpret Markdown.
-    return {"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": harmless(text) or " ", **style}]}
+    return {"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": defuse_markup(text) or " ", **style}]}

@@ -14,9 +14,9 @@ from multidict import CIMultiDict
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.values.fields import SpecError
-from dkronpy.features.alerts.messages.http import NotSent, send
-from dkronpy.features.alerts.messages.message import harmless
-from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.messages.http import DeliveryError, send_request
+from dkronpy.features.alerts.messages.message import defuse_markup
+from dkronpy.features.alerts.messages.transports import ChannelTransport, OutgoingMessage
 from dkronpy.features.alerts.model.channel import Channel, Webhook
 from dkronpy.util.net.hosts import join_host_port
 
@@ -31,7 +31,7 @@ class TemplateError(ValueError):
     """A template uses an unknown field or filter."""
 
 
-def content_type(template: str) -> str:
+def guess_content_type(template: str) -> str:
     return "application/json" if re.match(r"\s*(\[|\{(?!\{))", template) else "text/plain; charset=utf-8"
 
 
@@ -46,7 +46,7 @@ def render(template: str, values: Mapping[str, Any], type: str) -> str:
             raise TemplateError(f"there is no field {match[0][:40]}: use one of {', '.join(values)}")
         value = values[name]
         if isinstance(value, str) or filters != ["json"]:
-            value = harmless(value if isinstance(value, str) else json.dumps(value))
+            value = defuse_markup(value if isinstance(value, str) else json.dumps(value))
         for index, filter in enumerate(filters):
             if filter == "json" and index == len(filters) - 1:
                 return json.dumps(value)
@@ -75,8 +75,8 @@ def _choose_escaper(type: str) -> Callable[[str], str]:
 # ---- Calls web hooks.
 
 
-class WebhookCourier(Courier):
-    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+class WebhookTransport(ChannelTransport):
+    async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         hook = channel.webhook
         assert hook is not None
         parts, headers, values = urlsplit(hook.url), _build_headers(hook), outgoing.as_json()
@@ -85,12 +85,12 @@ class WebhookCourier(Courier):
         try:
             body = render(hook.body, values, headers["Content-Type"]) if hook.body else _default_body(values)
         except TemplateError as error:
-            raise NotSent(f"the body of {where} is not a valid template: {error}") from None
+            raise DeliveryError(f"the body of {where} is not a valid template: {error}") from None
         secrets = (hook.url.partition("://")[2], *hook.headers.values())
-        await send(hook.method, hook.url, body.encode(), where, headers=headers, secrets=secrets)
+        await send_request(hook.method, hook.url, body.encode(), where, headers=headers, secrets=secrets)
 
     @staticmethod
-    def check(channel: Channel, sample: Letter) -> None:
+    def validate(channel: Channel, sample: OutgoingMessage) -> None:
         """Check that the template renders, and that the result is valid JSON if the content type is JSON."""
         hook = channel.webhook
         if hook is None or not hook.body:
@@ -109,13 +109,13 @@ class WebhookCourier(Courier):
 
 def _default_body(values: Mapping[str, Any]) -> str:
     """Return the body of a hook without a template. Slack and Mattermost show its `text`."""
-    return json.dumps({**values, "title": harmless(values["title"]), "text": harmless(values["text"])})
+    return json.dumps({**values, "title": defuse_markup(values["title"]), "text": defuse_markup(values["text"])})
 
 
 def _build_headers(hook: Webhook) -> CIMultiDict[str]:
-    headers = CIMultiDict({"Content-Type": content_type(hook.body or "{")})
+    headers = CIMultiDict({"Content-Type": guess_content_type(hook.body or "{")})
     headers.update(hook.headers)
     return headers
 
 
-TRANSPORT: Final = WebhookCourier
+TRANSPORT: Final = WebhookTransport

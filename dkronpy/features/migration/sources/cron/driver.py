@@ -13,24 +13,29 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.zones import zone
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.zones import get_zone
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
-from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
-from dkronpy.features.migration.sources.cron.crontabs import MachineCrontabs, PlacedLine, cron_of, line_of
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.sources.contract import SchedulerDriver
+from dkronpy.features.migration.sources.cron.crontabs import (
+    LocatedLine,
+    MachineCrontabs,
+    find_job_line,
+    imported_cron_kind,
+)
+from dkronpy.features.migration.sources.cron.cutover import CronCutover
 from dkronpy.features.migration.sources.cron.logs import (
-    NOT_LOGGED,
+    LOGGING_HINT,
     CronLog,
     CronLogError,
-    copied_logs,
-    machine_log,
-    short_name,
+    parse_copied_logs,
+    read_machine_log,
+    short_host_name,
 )
 from dkronpy.features.migration.sources.cron.runs import CronLine, LoggedRuns
-from dkronpy.features.migration.sources.cron.switch import CronSwitch
-from dkronpy.features.migration.sources.cron.writing import CrontabUnreadable
-from dkronpy.runner.system.process import processes
+from dkronpy.features.migration.sources.cron.writing import CrontabUnreadableError
+from dkronpy.runner.system.process import list_processes
 
 _LOG_LAG_NS: Final = 2 * SECOND
 """How long a line may take to reach the log."""
@@ -38,46 +43,46 @@ _MAX_LOG_SILENCE_NS: Final = 2 * MINUTE
 """If cron has logged nothing this long after a job was due, the log counts as broken."""
 
 
-class CronDriver(Driver):
+class CronDriver(SchedulerDriver):
     """Reads cron's log, and comments lines out. The machine's files are under `root`."""
 
     def __init__(self, root: Path = Path("/"), clock: Callable[[], TimeNs] = time.time_ns) -> None:
         self._root = root
         self._clock = clock
 
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return _LocalCron(self._root, self._clock(), subjects).observe(subjects)
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         timezone = timezone or local_zone()
         lines = [_imported_line(subject, subject.job.timezone or timezone) for subject in subjects]
         observations: list[Observation] = []
-        for host, log in copied_logs(data, zone(timezone), self._clock()).items():
+        for host, log in parse_copied_logs(data, get_zone(timezone), self._clock()).items():
             runs = LoggedRuns(log.events, lines)
             for subject, line in zip(subjects, lines, strict=True):
-                named = (node for node in subject.counterpart.nodes if short_name(node) == short_name(host))
+                named = (node for node in subject.counterpart.nodes if short_host_name(node) == short_host_name(host))
                 node = next(named, host)
-                job_runs = [replace(logged.run, node=node) for logged in runs.of(line)]
+                job_runs = [replace(logged.run, node=node) for logged in runs.for_line(line)]
                 observations.append(replace(_build_observation(subject, log, job_runs), node=node))
         return observations
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return self._new_cutover(subjects, active=active).check(subjects)
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self._new_cutover(subjects, active=active).switch(subjects)
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        return self._new_cutover(subjects, active=active).apply(subjects)
 
-    def _new_cutover(self, subjects: Sequence[Subject], *, active: bool) -> CronSwitch:
+    def _new_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> CronCutover:
         machine = _LocalCron(self._root, self._clock(), subjects)
-        return CronSwitch(machine.crontabs, self._clock, machine.in_flight, active=active)
+        return CronCutover(machine.crontabs, self._clock, machine.in_flight, active=active)
 
 
-def _imported_line(subject: Subject, timezone: str) -> CronLine:
+def _imported_line(subject: MigratingJob, timezone: str) -> CronLine:
     counterpart = subject.counterpart
-    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, cron_of(subject))
+    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, imported_cron_kind(subject))
 
 
-def _build_observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
+def _build_observation(subject: MigratingJob, log: CronLog, runs: Sequence[OldRun]) -> Observation:
     since = max(subject.since, log.since)
     until = max(since, log.until)
     return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
@@ -86,14 +91,14 @@ def _build_observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -
 class _LocalCron:
     """This machine's cron at the time `now`."""
 
-    def __init__(self, root: Path, now: TimeNs, subjects: Sequence[Subject]) -> None:
+    def __init__(self, root: Path, now: TimeNs, subjects: Sequence[MigratingJob]) -> None:
         self._root = root
         self._now = now
         self.crontabs = MachineCrontabs(root, subjects)
 
     # ---- Past runs.
 
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         results: dict[str, Observation] = {}
         # `job_lines` is by job. `lines` also gets all other lines, because they may have the same command in the log.
         job_lines: dict[str, CronLine] = {}
@@ -102,19 +107,19 @@ class _LocalCron:
             name = subject.job.name
             try:
                 located = self._find_line(subject, subjects)
-            except CrontabUnreadable:  # the log is enough
+            except CrontabUnreadableError:  # the log is enough
                 job_lines[name] = lines[name] = _imported_line(subject, self.crontabs.timezone)
                 continue
             if located is None:
                 results[name] = Observation(name, subject.since, max(subject.since, self._now), absent=True)
-            elif located.entry.line.startswith("-") and not located.entry.taken:
-                results[name] = Observation(name, problem=f"cron doesn't log {located.place}: remove its first -")
+            elif located.entry.line.startswith("-") and not located.entry.cut_over_job:
+                results[name] = Observation(name, problem=f"cron doesn't log {located.location}: remove its first -")
             else:
-                job_lines[name] = self.crontabs.given_back(name, located)
+                job_lines[name] = self.crontabs.with_rollback_times(name, located)
                 # Two jobs can resolve to one line if identical lines have moved.
-                shared = lines.get(located.place, job_lines[name]) != job_lines[name]
-                lines[name if shared else located.place] = job_lines[name]
-        lines = {located.place: located.line for located in self.crontabs.known()} | lines
+                shared = lines.get(located.location, job_lines[name]) != job_lines[name]
+                lines[name if shared else located.location] = job_lines[name]
+        lines = {located.location: located.line for located in self.crontabs.loaded_lines()} | lines
         if observable := [subject for subject in subjects if subject.job.name in job_lines]:
             try:
                 log = self._read_log(min(subject.since for subject in observable))
@@ -127,37 +132,37 @@ class _LocalCron:
         return [results[subject.job.name] for subject in subjects]
 
     def _read_log(self, since: TimeNs) -> CronLog:
-        log = machine_log(self._root, zone(self.crontabs.timezone), since, self._now)
+        log = read_machine_log(self._root, get_zone(self.crontabs.timezone), since, self._now)
         return log._replace(until=self._now - _LOG_LAG_NS)
 
-    def _find_line(self, subject: Subject, all_subjects: Sequence[Subject]) -> PlacedLine | None:
+    def _find_line(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> LocatedLine | None:
         """Return the job's line, also if its time has changed. Raises CrontabUnreadableError."""
-        lines = self.crontabs.home(subject)
-        same = (line for line in lines if line.runs(subject.counterpart) and not line.entry.taken)
-        rescheduled = (line for line in same if not any(line.is_(other.counterpart) for other in all_subjects))
-        return line_of(subject, lines) or next(rescheduled, None)
+        lines = self.crontabs.read_source_crontab(subject)
+        same = (line for line in lines if line.has_same_command(subject.counterpart) and not line.entry.cut_over_job)
+        rescheduled = (line for line in same if not any(line.matches(other.counterpart) for other in all_subjects))
+        return find_job_line(subject, lines) or next(rescheduled, None)
 
-    def _observe_job(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
+    def _observe_job(self, subject: MigratingJob, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
         # After cron's newest line, only the next one shows that the log still works.
-        unlogged = line.next_fire(max(log.newest, log.since, subject.since))
+        unlogged = line.next_fire(max(log.last_start, log.since, subject.since))
         if unlogged is not None and unlogged <= self._now - _MAX_LOG_SILENCE_NS:
-            problem = f"{log.name} has no run of cron after {rfc3339(log.newest // SECOND * SECOND)}"
-            return Observation(subject.job.name, problem=f"{problem}: {NOT_LOGGED}")
+            problem = f"{log.name} has no run of cron after {format_rfc3339(log.last_start // SECOND * SECOND)}"
+            return Observation(subject.job.name, problem=f"{problem}: {LOGGING_HINT}")
         if unlogged is not None:
             log = log._replace(until=min(log.until, unlogged - 1))
-        job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.of(line)]
+        job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.for_line(line)]
         return replace(_build_observation(subject, log, job_runs), timezone=line.timezone)
 
     # ---- Runs in flight.
 
-    def in_flight(self, subject: Subject, located: PlacedLine) -> str:
+    def in_flight(self, subject: MigratingJob, located: LocatedLine) -> str:
         """Return why a job whose runs must not overlap may still be running under cron, or ""."""
         if subject.job.may_overlap or not self._running_commands:
             return ""
         if isinstance(self._recent_log, CronLogError) or located.entry.line.startswith("-"):
             return f"cron is running process {min(self._running_commands)}, and no log says whether it is this job's"
-        runs = LoggedRuns(self._recent_log.events, [line.line for line in self.crontabs.known()])
-        running = [pid for run, pid in runs.of(located.line) if self._is_running(run, pid)]
+        runs = LoggedRuns(self._recent_log.events, [line.line for line in self.crontabs.loaded_lines()])
+        running = [pid for run, pid in runs.for_line(located.line) if self._is_running(run, pid)]
         return f"cron is still running it as process {running[0]}, and its runs must not overlap" if running else ""
 
     def _is_running(self, run: OldRun, pid: int) -> bool:
@@ -173,7 +178,7 @@ class _LocalCron:
     @cached_property
     def _running_commands(self) -> dict[int, TimeNs]:
         """The start time of each command that cron is running, by pid."""
-        alive = [process for process in processes() if process.alive]
+        alive = [process for process in list_processes() if process.alive]
         crons = {process.pid for process in alive if _is_cron(process.pid)}
         boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
         return {

@@ -14,14 +14,19 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.features.migration.importer.lines import ODD
-from dkronpy.features.migration.importer.mapped import BUILTIN
-from dkronpy.features.migration.model.move import CronKind
-from dkronpy.features.migration.sources.cron.importer import PATH, Crontab
-from dkronpy.features.migration.sources.cron.kinds import machine_cron, text_cron
-from dkronpy.features.migration.sources.cron.lines import Entry, entries, further_fields, words_of
-from dkronpy.features.migration.sources.cron.names import INTERPRETER
-from dkronpy.features.migration.sources.cron.times import REBOOT, read_times
+from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN
+from dkronpy.features.migration.importer.lines import INVALID_CHAR_PATTERN
+from dkronpy.features.migration.model.migration import CronKind
+from dkronpy.features.migration.sources.cron.importer import CRON_PATH, Crontab
+from dkronpy.features.migration.sources.cron.kinds import detect_cron_from_text, detect_installed_cron
+from dkronpy.features.migration.sources.cron.lines import (
+    CrontabEntry,
+    count_extra_time_fields,
+    parse_entries,
+    split_line,
+)
+from dkronpy.features.migration.sources.cron.names import INTERPRETER_PATTERN
+from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, parse_times
 from dkronpy.util.files.text import STANDARD_INPUT
 
 # ---- Decides by a crontab's content whether its lines have a column with users.
@@ -36,14 +41,14 @@ _ARGUMENT_START_PATTERN: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
 """Matches operators and options, with which no command can begin."""
 
 _LAUNCHER_PATTERN: Final = re.compile(
-    rf"{INTERPRETER.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
+    rf"{INTERPRETER_PATTERN.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
 )
 """Programs that run another one."""
 _SERVICE_USER_PATTERN: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(?:[:/].*)?")
 """Users that often run jobs."""
 
 
-class Surroundings(NamedTuple):
+class MachineProbes(NamedTuple):
     """Functions that check what exists on a crontab's machine. `is_program` takes a word and the PATH."""
 
     is_program: Callable[[str, str], bool]
@@ -53,7 +58,10 @@ class Surroundings(NamedTuple):
 
 @cache
 def _is_program(word: str, path: str) -> bool:
-    return bool(BUILTIN.fullmatch(word) or INTERPRETER.fullmatch(word)) or shutil.which(word, path=path) is not None
+    return (
+        bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or INTERPRETER_PATTERN.fullmatch(word))
+        or shutil.which(word, path=path) is not None
+    )
 
 
 @cache
@@ -66,7 +74,7 @@ def _is_account(word: str) -> bool:
 
 
 def _is_usual_program(word: str, _path: str) -> bool:
-    return bool(BUILTIN.fullmatch(word) or _LAUNCHER_PATTERN.fullmatch(word))
+    return bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or _LAUNCHER_PATTERN.fullmatch(word))
 
 
 def _is_usual_account(word: str) -> bool:
@@ -77,8 +85,8 @@ def _is_usual_file(name: str) -> bool:
     return name in ("/", ".", "..")
 
 
-_LOCAL_PROBES: Final = Surroundings(_is_program, _is_account, os.path.exists)
-ELSEWHERE: Final = Surroundings(_is_usual_program, _is_usual_account, _is_usual_file)
+_LOCAL_PROBES: Final = MachineProbes(_is_program, _is_account, os.path.exists)
+UNKNOWN_MACHINE: Final = MachineProbes(_is_usual_program, _is_usual_account, _is_usual_file)
 """Probes for a crontab from another machine. They only know common names, and never inspect this machine."""
 
 
@@ -87,23 +95,23 @@ class _IsUser(Enum):
 
     YES = auto()
     PERHAPS = auto()
-    HARDLY = auto()
+    UNLIKELY = auto()
     NO = auto()
 
 
 def is_script(text: str) -> bool:
     """Whether a text is a script. A crontab can begin with `#!`, too."""
-    return text.startswith("#!") and not any(map(_has_time, entries(text)))
+    return text.startswith("#!") and not any(map(_has_time, parse_entries(text)))
 
 
-def has_users(text: str, machine: Surroundings = _LOCAL_PROBES) -> bool:
+def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
     """Whether the lines name users before their commands. Raises ValueError if that is unclear."""
     votes: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
-    for entry in filter(_has_time, islice(entries(text), _MAX_SAMPLED_LINES)):
-        if words := words_of(entry.line, 1)[1:]:
+    for entry in filter(_has_time, islice(parse_entries(text), _MAX_SAMPLED_LINES)):
+        if words := split_line(entry.line, 1)[1:]:
             word, rest = words[0], " ".join(words[1:])
-            if not ODD.search(word):
-                vote = _guess_is_user(word, rest, entry.env.get("PATH", PATH), machine)
+            if not INVALID_CHAR_PATTERN.search(word):
+                vote = _guess_is_user(word, rest, entry.env.get("PATH", CRON_PATH), machine)
                 votes[vote].append((entry.number, word, rest))
     yes, perhaps, no = votes[_IsUser.YES], votes[_IsUser.PERHAPS], votes[_IsUser.NO]
     # One line may be a mistake, so it is outvoted by several lines that say the opposite.
@@ -121,17 +129,17 @@ def has_users(text: str, machine: Surroundings = _LOCAL_PROBES) -> bool:
     raise ValueError(f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}")
 
 
-def _has_time(entry: Entry) -> bool:
-    time, *rest = words_of(entry.line, 0)
+def _has_time(entry: CrontabEntry) -> bool:
+    time, *rest = split_line(entry.line, 0)
     try:
-        if time != REBOOT:
-            read_times(time)
+        if time != REBOOT_SCHEDULE:
+            parse_times(time)
     except ValueError:
         return False
-    return not further_fields("".join(rest))
+    return not count_extra_time_fields("".join(rest))
 
 
-def _guess_is_user(word: str, rest: str, path: str, machine: Surroundings) -> _IsUser:
+def _guess_is_user(word: str, rest: str, path: str, machine: MachineProbes) -> _IsUser:
     """Say whether a word is a user, and the rest of the line a command."""
     if not _USER_PATTERN.fullmatch(word) or not rest or _ARGUMENT_START_PATTERN.match(rest):
         return _IsUser.NO
@@ -148,14 +156,14 @@ def _guess_is_user(word: str, rest: str, path: str, machine: Surroundings) -> _I
     command = machine.is_program(first, path) or may_be_remote_program
     if account and not program:
         return _IsUser.YES if command else _IsUser.PERHAPS
-    return _IsUser.PERHAPS if command else _IsUser.HARDLY
+    return _IsUser.PERHAPS if command else _IsUser.UNLIKELY
 
 
 # ---- Finds crontabs, and determines which users run their commands.
 
-SYSTEM: Final = (Path("/etc/crontab"), Path("/etc/cron.d"))
+SYSTEM_CRONTAB_PATHS: Final = (Path("/etc/crontab"), Path("/etc/cron.d"))
 """The system's crontab, and the directory with more of them. Their lines name users."""
-SPOOLS: Final = tuple(
+SPOOL_DIRS: Final = tuple(
     map(Path, ("/var/spool/cron", "/var/spool/cron/crontabs", "/var/spool/cron/tabs", "/etc/crontabs"))
 )
 """Where cron keeps the crontabs of users, each under the user's name."""
@@ -167,11 +175,11 @@ _BACKUP_FILE_PATTERN: Final = re.compile(r"#.*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmn
 _DEBIAN_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9_-]+")
 """The names in /etc/cron.d that Debian's cron reads."""
 
-Note = Callable[[str], None]
+Warn = Callable[[str], None]
 """Prints a message for the user."""
 
 
-class Given(NamedTuple):
+class CrontabOptions(NamedTuple):
     """What the user said about the crontabs. `system`: whether their lines name users; None if not given. `user`: who
     owns the others. `cron`: which kind reads them."""
 
@@ -180,7 +188,9 @@ class Given(NamedTuple):
     cron: CronKind | None = None
 
 
-def find_crontabs(names: Iterable[str], options: Given, read: Callable[[str], str], warn: Note) -> Iterator[Crontab]:
+def find_crontabs(
+    names: Iterable[str], options: CrontabOptions, read: Callable[[str], str], warn: Warn
+) -> Iterator[Crontab]:
     """Yield the crontabs with these names, and those in directories. `-` is standard input. `read` returns a file's
     text. Raises ValueError if a file is no crontab, or if it is unclear who runs its commands."""
     for name in names:
@@ -188,21 +198,21 @@ def find_crontabs(names: Iterable[str], options: Given, read: Callable[[str], st
             text = read(file)
             if is_script(text):
                 raise ValueError(f"{file} is a script, not a crontab: import the crontab that runs it")
-            yield crontab_of(file, text, options, warn)
+            yield build_crontab(file, text, options, warn)
 
 
-def crontab_of(file: str, text: str, options: Given, warn: Note) -> Crontab:
+def build_crontab(file: str, text: str, options: CrontabOptions, warn: Warn) -> Crontab:
     """Return a crontab with its owner. If no option says whether its lines name users, decide by its place or content.
     Raises ValueError if it is unclear."""
     path = Path(os.path.abspath(file))
     crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, options, warn)
     crontab = _with_cron(crontab, path, options)
-    if path.parent in SPOOLS:
+    if path.parent in SPOOL_DIRS:
         return crontab._replace(owner=path.name)
-    return crontab._replace(path="" if file == "-" else str(path), owner=own_name())
+    return crontab._replace(path="" if file == "-" else str(path), owner=current_user_name())
 
 
-def own_name() -> str:
+def current_user_name() -> str:
     """Return the name of this process's user; "" if it has none."""
     try:
         return pwd.getpwuid(os.geteuid()).pw_name
@@ -210,34 +220,34 @@ def own_name() -> str:
         return ""
 
 
-def is_dropped(name: str, *, debian: bool) -> bool:
+def is_ignored_by_cron(name: str, *, debian: bool) -> bool:
     """Whether cron skips a file of this name in /etc/cron.d."""
     if _DEBIAN_NAME_PATTERN.fullmatch(name):
         return False
     return debian or name.startswith(".") or bool(_BACKUP_FILE_PATTERN.fullmatch(name))
 
 
-def _with_cron(crontab: Crontab, path: Path, options: Given) -> Crontab:
+def _with_cron(crontab: Crontab, path: Path, options: CrontabOptions) -> Crontab:
     """Return a crontab with its kind of cron. Without any evidence, guess that it is this machine's kind."""
-    local_cron = machine_cron(_ROOT)
-    by_place = local_cron if path.parent in SPOOLS else None
+    local_cron = detect_installed_cron(_ROOT)
+    by_place = local_cron if path.parent in SPOOL_DIRS else None
     by_name = CronKind.BUSYBOX if path.match("etc/crontabs/*") else None
-    if cron := options.cron or by_place or by_name or text_cron(crontab.text, system=crontab.system):
+    if cron := options.cron or by_place or by_name or detect_cron_from_text(crontab.text, system=crontab.system):
         return crontab._replace(cron=cron)
-    return crontab._replace(cron=local_cron or CronKind.VIXIE, fix="give --cron busybox or --cron vixie")
+    return crontab._replace(cron=local_cron or CronKind.VIXIE, cron_hint="give --cron busybox or --cron vixie")
 
 
-def _with_users(name: str, path: Path, text: str, options: Given, warn: Note) -> Crontab:
+def _with_users(name: str, path: Path, text: str, options: CrontabOptions, warn: Warn) -> Crontab:
     if options.system is not None:
         return Crontab(name, text, options.system, options.user)
-    if path in SYSTEM or path.parent in SYSTEM:
+    if path in SYSTEM_CRONTAB_PATHS or path.parent in SYSTEM_CRONTAB_PATHS:
         return Crontab(name, text, system=True)
-    if path.parent in SPOOLS:
+    if path.parent in SPOOL_DIRS:
         return Crontab(name, text, user=options.user or path.name)
     if options.cron is CronKind.BUSYBOX:
         return Crontab(name, text, user=options.user)
     try:
-        system = has_users(text)
+        system = has_user_column(text)
     except ValueError as error:
         if not options.user:
             fix = "give --system if the file has a column with users, or --no-system"
@@ -250,7 +260,7 @@ def _with_users(name: str, path: Path, text: str, options: Given, warn: Note) ->
     return Crontab(name, text, system and not options.user, options.user)
 
 
-def _list_files(name: str, warn: Note) -> Iterator[str]:
+def _list_files(name: str, warn: Warn) -> Iterator[str]:
     """Yield the name, or the files in the directory of that name, without the files that cron doesn't read."""
     path = Path(name)
     if name == "-" or not path.is_dir():
@@ -261,7 +271,7 @@ def _list_files(name: str, warn: Note) -> Iterator[str]:
         files = sorted(file for file in path.iterdir() if file.is_file() and not file.name.startswith("."))
     for file in files:
         has_unusual_name = file.absolute().parent.name == "cron.d" and not _DEBIAN_NAME_PATTERN.fullmatch(file.name)
-        if has_unusual_name and is_dropped(file.name, debian=_DEBIAN_VERSION_FILE.exists()):
+        if has_unusual_name and is_ignored_by_cron(file.name, debian=_DEBIAN_VERSION_FILE.exists()):
             warn(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
             continue
         if has_unusual_name:

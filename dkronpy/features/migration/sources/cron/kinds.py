@@ -6,16 +6,22 @@ import re
 from pathlib import Path
 from typing import Final
 
-from dkronpy.features.migration.model.move import CronKind
-from dkronpy.features.migration.sources.cron.lines import Entry, command_of, comment_of, entries, words_of
-from dkronpy.features.migration.sources.cron.times import read_times
+from dkronpy.features.migration.model.migration import CronKind
+from dkronpy.features.migration.sources.cron.lines import (
+    CrontabEntry,
+    find_shell_comment,
+    parse_entries,
+    split_command,
+    split_line,
+)
+from dkronpy.features.migration.sources.cron.times import parse_times
 
 _PROGRAM_DIRS: Final = ("usr/sbin", "sbin", "usr/bin", "bin")
 _ALPINE_PATTERN: Final = re.compile(r"^[^#\n]*\brun-parts\s+/etc/periodic/", re.MULTILINE)
 """A line of the crontab that Alpine comes with."""
 
 
-def machine_cron(root: Path) -> CronKind | None:
+def detect_installed_cron(root: Path) -> CronKind | None:
     """Return the kind of cron on the machine whose files are under `root`; None if it has none."""
     for name in ("cron", "crond"):
         for folder in _PROGRAM_DIRS:
@@ -28,26 +34,26 @@ def machine_cron(root: Path) -> CronKind | None:
     return None
 
 
-def text_cron(text: str, *, system: bool) -> CronKind | None:
+def detect_cron_from_text(text: str, *, system: bool) -> CronKind | None:
     """Return the kind of cron that a crontab's text reveals, or None. `system` says whether its lines name users."""
     if system:
         return CronKind.VIXIE
     return CronKind.BUSYBOX if _ALPINE_PATTERN.search(text) else None
 
 
-def difference(text: str) -> str:
+def describe_ambiguous_line(text: str) -> str:
     """Return the first line of a user's crontab that may be meant for either kind of cron, with both meanings; empty
     if there is none."""
-    for entry in entries(text):
+    for entry in parse_entries(text):
         if meaning := _describe_ambiguity(entry):
             return f"line {entry.number}: {meaning}"
     return ""
 
 
-def _describe_ambiguity(entry: Entry) -> str:
-    time, *words = words_of(entry.line, 0)
+def _describe_ambiguity(entry: CrontabEntry) -> str:
+    time, *words = split_line(entry.line, 0)
     command = "".join(words)
-    if command_of(command.removesuffix(comment_of(command)))[1]:
+    if split_command(command.removesuffix(find_shell_comment(command)))[1]:
         return "BusyBox's crond passes % on, but other crons end the command there"
     if command.endswith("\\"):
         return "BusyBox's crond joins it with the next line, but other crons don't"
@@ -61,6 +67,6 @@ def _describe_ambiguity(entry: Entry) -> str:
 def _canonical_times(text: str, cron: CronKind) -> object:
     """Return a value that is equal for equivalent schedules, or None if this cron can't read the fields."""
     try:
-        return read_times(text, cron).fires
+        return parse_times(text, cron).canonical_form
     except ValueError:
         return None

@@ -10,17 +10,17 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from dkronpy.core.schedule.cron import MONTH, WEEKDAY
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.cron import MONTH_FIELD, WEEKDAY_FIELD
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.migration.importer.lines import ODD
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.importer.lines import INVALID_CHAR_PATTERN
+from dkronpy.features.migration.model.migration import CronKind
 
 # ---- The lines of a crontab.
 
 _VARIABLE_PATTERN: Final = re.compile(r"""\s*("[^"]*"|'[^']*'|[^\s="']+)\s*=\s*("[^"]*"|'[^']*'|(?!["']).*?)\s*""")
 _BUSYBOX_VARIABLE_PATTERN: Final = re.compile(r"(MAILTO|SHELL|PATH)=([^\s#]*)")
-TAKEN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
+CUTOVER_MARK_PATTERN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
 """Matches the prefix with which `dkron take` comments a line out when the cluster takes over its job."""
 _NAME_COMMENT_PATTERN: Final = re.compile(
     r"#\s*(?:(?:dkron(?:py)?|Puppet) name|Ansible):\s*+(?!None$)(.*\w.*)", re.IGNORECASE
@@ -28,7 +28,7 @@ _NAME_COMMENT_PATTERN: Final = re.compile(
 """A comment that names the job below it. Ansible writes `None` for a job without a name."""
 
 
-class Entry(NamedTuple):
+class CrontabEntry(NamedTuple):
     """A line with a job. `env` has the variables above the line, and `ignored` the variables that its cron doesn't
     support. If `dkron take` has commented the line out, `cut_over_job` names the job that replaces it."""
 
@@ -38,21 +38,21 @@ class Entry(NamedTuple):
     ignored: tuple[str, ...]
     name: str
     """The job's name, if a comment above the line gives one."""
-    taken: str
+    cut_over_job: str
 
 
-def taken_mark(job: str, time: TimeNs) -> str:
+def format_cutover_mark(job: str, time: TimeNs) -> str:
     """Return the prefix that comments a line out and records its job and the time."""
-    return f"# dkronpy took job {job} at {rfc3339(time)}: "
+    return f"# dkronpy took job {job} at {format_rfc3339(time)}: "
 
 
-def entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[Entry]:
+def parse_entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[CrontabEntry]:
     """Yield the lines of a crontab that define jobs, including the lines that `dkron take` has commented out."""
     env: dict[str, str] = {}
     ignored: tuple[str, ...] = ()
     name = ""
     for number, line in _join_continued_lines(text) if cron is CronKind.BUSYBOX else enumerate(text.split("\n"), 1):
-        mark = TAKEN.match(line)
+        mark = CUTOVER_MARK_PATTERN.match(line)
         stripped = line[mark.end() if mark else 0 :].strip(" \t\r")
         if not stripped:
             name = ""
@@ -60,7 +60,7 @@ def entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[Entry]:
             if named := _NAME_COMMENT_PATTERN.fullmatch(stripped):
                 name = named[1]
         elif mark or not (variable := _parse_variable(stripped)):
-            yield Entry(number, stripped, env, ignored, name, mark["job"] if mark else "")
+            yield CrontabEntry(number, stripped, env, ignored, name, mark["job"] if mark else "")
             name = ""
         elif cron is CronKind.VIXIE:
             env = {**env, variable[0]: variable[1]}
@@ -94,12 +94,14 @@ def _unquote(text: str) -> str:
 # ---- The parts of a line.
 
 _TIME_FIELD_PATTERN: Final = re.compile(
-    rf"(?:[*?\d,/#LW-]|{'|'.join((*MONTH.names.split(), *WEEKDAY.names.split()))})+", re.ASCII
+    rf"(?:[*?\d,/#LW-]|{'|'.join((*MONTH_FIELD.names.split(), *WEEKDAY_FIELD.names.split()))})+", re.ASCII
 )
 """Matches a time field, including those of Quartz and Spring."""
-RECORDED: Final = re.compile(r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?>'[^']*'\s+|\S+\s+))*([\w-]+)""")
+RECORD_COMMAND_PATTERN: Final = re.compile(
+    r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?>'[^']*'\s+|\S+\s+))*([\w-]+)"""
+)
 """Matches a call of `dkron record` up to the job's name."""
-RECORDING: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORDED.pattern}\s+--\s+")
+RECORD_PREFIX_PATTERN: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORD_COMMAND_PATTERN.pattern}\s+--\s+")
 """Matches the whole prefix that `dkron import crontab --record` puts before a command."""
 _COMMAND_PATTERN: Final = re.compile(r"(?:[^\\%]|\\.)*\\?", re.DOTALL)
 """Matches a command up to its first unescaped `%`."""
@@ -107,7 +109,7 @@ _QUOTED_PATTERN: Final = re.compile(r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*"|`[^`]*`|(?
 """Text in which a shell looks for no brackets: in quotes, or in a comment."""
 
 
-def words_of(line: str, count: int) -> list[str]:
+def split_line(line: str, count: int) -> list[str]:
     """Split a line into its time (five fields or a name), up to `count` further words, and the rest."""
     line = line.removeprefix("-")  # tells cron not to log the run
     fields = 1 if line.startswith("@") else 5
@@ -115,26 +117,26 @@ def words_of(line: str, count: int) -> list[str]:
     return [" ".join(parts[:fields]), *parts[fields:]]
 
 
-def further_fields(text: str) -> int:
+def count_extra_time_fields(text: str) -> int:
     """Count the surplus time fields at the start of `text`, which is the rest of a line after five fields."""
     return len([*takewhile(_TIME_FIELD_PATTERN.fullmatch, text.split(None, 2)[:2])])
 
 
-def account_of(word: str) -> str:
+def parse_user_name(word: str) -> str:
     """Return a user's name without the group or login class that follows it."""
     return word.partition(":")[0].partition("/")[0]
 
 
-def command_of(text: str, cron: CronKind = CronKind.VIXIE) -> tuple[str, str]:
+def split_command(text: str, cron: CronKind = CronKind.VIXIE) -> tuple[str, str]:
     """Split the rest of a line where cron ends the command."""
     match = re.match(r"[^#]*", text) if cron is CronKind.BUSYBOX else _COMMAND_PATTERN.match(text)
     end = match.end() if match else 0
     return text[:end], text[end:]
 
 
-def for_shell(text: str, cron: CronKind) -> tuple[str, str]:
+def parse_command_and_stdin(text: str, cron: CronKind) -> tuple[str, str]:
     """Return the command and the standard input that cron makes of the rest of a line."""
-    command, rest = command_of(text, cron)
+    command, rest = split_command(text, cron)
     if cron is CronKind.BUSYBOX:
         return command.rstrip(" \t"), ""
     stdin = re.sub(r"(\\?)%", lambda match: "%" if match[1] else "\n", rest[1:])
@@ -142,21 +144,21 @@ def for_shell(text: str, cron: CronKind) -> tuple[str, str]:
     return command, stdin if stdin.endswith("\n") or not stdin else f"{stdin}\n"
 
 
-def unwrapped(command: str) -> str:
+def strip_record_prefix(command: str) -> str:
     """Return a command without the `dkron record` before it."""
-    recorded = RECORDING.match(command)
+    recorded = RECORD_PREFIX_PATTERN.match(command)
     return command[recorded.end() :] if recorded else command
 
 
-def comment_of(command: str) -> str:
+def find_shell_comment(command: str) -> str:
     """Return the end of a command that is a comment to the shell."""
     return next((match[0] for match in _QUOTED_PATTERN.finditer(command) if match[0].startswith("#")), "")
 
 
-def legible(command: str) -> str:
+def sanitize_comment(command: str) -> str:
     """Return a command with `?` for the invalid bytes in its comment."""
-    comment = comment_of(command) if ODD.search(command) else ""
-    return command.removesuffix(comment) + ODD.sub("?", comment)
+    comment = find_shell_comment(command) if INVALID_CHAR_PATTERN.search(command) else ""
+    return command.removesuffix(comment) + INVALID_CHAR_PATTERN.sub("?", comment)
 
 
 def is_unfinished(command: str) -> bool:

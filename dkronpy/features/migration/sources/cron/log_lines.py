@@ -10,14 +10,14 @@ from datetime import date
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from dkronpy.core.schedule.zones import DAY, Zone
+from dkronpy.core.schedule.zones import DAY_SECONDS, Zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.sources.journal import JournalEntry
 
 # ---- cron's messages.
 
-TELLING: Final = re.compile(rb"\) (?:CMD|CMDEND|END|error) \(| cmd ")
+RUN_LINE_PATTERN: Final = re.compile(rb"\) (?:CMD|CMDEND|END|error) \(| cmd ")
 """A quick filter: every log line about a run contains a match."""
 _VIXIE_PATTERN: Final = re.compile(
     r"\((?P<user>\S+)\) (?P<kind>CMD|CMDEND|END) \((?:\[(?P<pid>\d+)\] )?(?P<command>.*?)\)?"
@@ -28,7 +28,7 @@ _FAILURE_PATTERN: Final = re.compile(
 )
 
 
-class Told(Enum):
+class CronEventKind(Enum):
     START = auto()
     END = auto()
     FAILURE = auto()
@@ -39,7 +39,7 @@ class CronEvent(NamedTuple):
 
     time: TimeNs
     host: str
-    told: Told
+    kind: CronEventKind
     pid: int
     user: str = ""
     command: str = ""
@@ -49,14 +49,16 @@ class CronEvent(NamedTuple):
 def _parse_event(time: TimeNs, host: str, pid: str | None, message: str) -> CronEvent | None:
     message = message.strip("\ufeff \r\n")
     if run := _VIXIE_PATTERN.fullmatch(message) or _BUSYBOX_PATTERN.fullmatch(message):
-        kind = Told.START if run.groupdict().get("kind", "CMD") == "CMD" else Told.END
+        kind = CronEventKind.START if run.groupdict().get("kind", "CMD") == "CMD" else CronEventKind.END
         return CronEvent(time, host, kind, int(run["pid"] or pid or 0), run["user"], run["command"])
     if failed := _FAILURE_PATTERN.match(message):
-        return CronEvent(time, host, Told.FAILURE, int(failed[1]), exit_code=int(failed[2]) if failed[2] else None)
+        return CronEvent(
+            time, host, CronEventKind.FAILURE, int(failed[1]), exit_code=int(failed[2]) if failed[2] else None
+        )
     return None
 
 
-def journal_events(entries: Iterable[JournalEntry]) -> Iterator[CronEvent]:
+def parse_journal_events(entries: Iterable[JournalEntry]) -> Iterator[CronEvent]:
     """Yield the events among entries of the journal."""
     for time, fields in entries:
         if "cron" in fields.get("SYSLOG_IDENTIFIER", "").lower():
@@ -89,7 +91,7 @@ _MAX_DISORDER_NS: Final = 90 * SECOND
 """By how much a line can be older than the one before it."""
 
 
-class Stamp(NamedTuple):
+class LogTimestamp(NamedTuple):
     """A line's time, whose text ends at index `end`. `early` and `late` differ if the clock repeated that hour."""
 
     early: TimeNs
@@ -97,7 +99,7 @@ class Stamp(NamedTuple):
     end: int
 
 
-def stamp_of(line: str, zone: Zone, last_written: TimeNs) -> Stamp | None:
+def parse_timestamp(line: str, zone: Zone, last_written: TimeNs) -> LogTimestamp | None:
     """Return the time at the start of a line, if any. A missing year is inferred from when the log was last written."""
     match = _TIMESTAMP_PATTERN.match(line)
     if match is None:
@@ -105,11 +107,11 @@ def stamp_of(line: str, zone: Zone, last_written: TimeNs) -> Stamp | None:
     try:
         if match["unix"] or match["exact"]:
             time = int(match["unix"]) * SECOND if match["unix"] else _parse_iso_time(match["exact"])
-            return Stamp(time, time, match.end())
+            return LogTimestamp(time, time, match.end())
         if match["local"]:
             local = _parse_iso_time(match["local"])
         else:
-            local = _parse_traditional_time(match, zone.to_local(last_written // SECOND) + DAY)
+            local = _parse_traditional_time(match, zone.to_local(last_written // SECOND) + DAY_SECONDS)
     except ValueError:  # no such day or time
         return None
     second, fraction = divmod(local, SECOND)
@@ -117,7 +119,7 @@ def stamp_of(line: str, zone: Zone, last_written: TimeNs) -> Stamp | None:
     # Read the same local time with the UTC offset that applies after the next clock change.
     other = second - zone.span(zone.span(early).end).offset
     late = other if early < other <= last_written // SECOND + 60 and zone.to_local(other) == second else early
-    return Stamp(early * SECOND + fraction, late * SECOND + fraction, match.end())
+    return LogTimestamp(early * SECOND + fraction, late * SECOND + fraction, match.end())
 
 
 def _parse_iso_time(text: str) -> TimeNs:
@@ -128,7 +130,7 @@ def _parse_iso_time(text: str) -> TimeNs:
 def _parse_traditional_time(match: re.Match[str], latest_seconds: int) -> TimeNs:
     """Return a traditional syslog time as local time. If it has no year, take the last that is not in the future."""
     month, day = _MONTH_NAMES.index(match["month"]) + 1, int(match["day"])
-    last = date.fromordinal(date(1970, 1, 1).toordinal() + latest_seconds // DAY)
+    last = date.fromordinal(date(1970, 1, 1).toordinal() + latest_seconds // DAY_SECONDS)
     year = last.year
     if match["year"]:
         year = int(match["year"])
@@ -139,11 +141,11 @@ def _parse_traditional_time(match: re.Match[str], latest_seconds: int) -> TimeNs
     return _parse_iso_time(f"{year}-{month:02}-{day:02}T{match['clock']}")
 
 
-def syslog_events(lines: Iterable[str], zone: Zone, last_written: TimeNs) -> list[CronEvent]:
+def parse_syslog_events(lines: Iterable[str], zone: Zone, last_written: TimeNs) -> list[CronEvent]:
     """Return the events in the lines of a log, which come in the order in which they were written."""
     hosts: defaultdict[str, list[tuple[CronEvent, int]]] = defaultdict(list)
     for line in lines:
-        if (stamp := stamp_of(line, zone, last_written)) and (sender := _SENDER_PATTERN.match(line, stamp.end)):
+        if (stamp := parse_timestamp(line, zone, last_written)) and (sender := _SENDER_PATTERN.match(line, stamp.end)):
             host = sender["host"] or sender["origin"] or ""
             if event := _parse_event(stamp.early, host, sender["pid"] or sender["process"], line[sender.end() :]):
                 hosts[host].append((event, stamp.late))
@@ -159,7 +161,7 @@ def _resolve_repeated_hour(events: Sequence[tuple[CronEvent, int]]) -> Iterator[
             yield event
         else:
             # Periods of 100 days keep the clock changes of different years apart.
-            repeated[event.time // (100 * DAY * SECOND)].append((event, late))
+            repeated[event.time // (100 * DAY_SECONDS * SECOND)].append((event, late))
     for ambiguous in repeated.values():
         change = _find_clock_change([event for event, _ in ambiguous])
         for index, (event, late) in enumerate(ambiguous):
@@ -174,7 +176,7 @@ def _find_clock_change(events: Sequence[CronEvent]) -> int:
             return index
     starts: set[tuple[int, str, str]] = set()
     for index, event in enumerate(events):
-        if event.told is Told.START:
+        if event.kind is CronEventKind.START:
             if (start := (event.time // (60 * SECOND), event.user, event.command)) in starts:
                 return index
             starts.add(start)

@@ -17,13 +17,13 @@ from typing import Final, NamedTuple
 from dkronpy.core.schedule.zones import Zone
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.sources.cron.log_lines import (
-    TELLING,
+    RUN_LINE_PATTERN,
     CronEvent,
-    Stamp,
-    Told,
-    journal_events,
-    stamp_of,
-    syslog_events,
+    CronEventKind,
+    LogTimestamp,
+    parse_journal_events,
+    parse_syslog_events,
+    parse_timestamp,
 )
 from dkronpy.features.migration.sources.journal import JournalError, journal_start, parse_journal, read_journal
 
@@ -37,7 +37,7 @@ _READ_TIMEOUT_SECONDS: Final = 5
 """Logs are read backwards, so the older entries stay unknown when this time is up."""
 _MAX_LOG_IDLE_NS: Final = 3700 * SECOND
 """A log counts as current if its last run is this recent. The usual system crontabs start something every hour."""
-NOT_LOGGED: Final = (
+LOGGING_HINT: Final = (
     "check that cron and the syslog service run, and that cron logs its jobs (no -L 0; for BusyBox, -l 8 at most)"
 )
 
@@ -55,15 +55,15 @@ class CronLog(NamedTuple):
     events: Sequence[CronEvent]
 
     @property
-    def newest(self) -> TimeNs:
+    def last_start(self) -> TimeNs:
         """When cron last started something; 0 if never."""
-        return next((event.time for event in reversed(self.events) if event.told is Told.START), 0)
+        return next((event.time for event in reversed(self.events) if event.kind is CronEventKind.START), 0)
 
 
 # ---- This machine's records.
 
 
-def machine_log(root: Path, zone: Zone, since: TimeNs, now: TimeNs) -> CronLog:
+def read_machine_log(root: Path, zone: Zone, since: TimeNs, now: TimeNs) -> CronLog:
     """Return the log that best covers the time after `since`. Raises CronLogError if no log has runs of cron."""
     logs: list[CronLog] = []
     problems: list[str] = []
@@ -74,16 +74,16 @@ def machine_log(root: Path, zone: Zone, since: TimeNs, now: TimeNs) -> CronLog:
         except CronLogError as error:
             problems.append(str(error))
             continue
-        if log is not None and log.newest > now - _MAX_LOG_IDLE_NS and log.since <= since:
+        if log is not None and log.last_start > now - _MAX_LOG_IDLE_NS and log.since <= since:
             return log
         if log is not None:
             logs.append(log)
-    if newest := max((log.newest for log in logs), default=0):
-        return min((log for log in logs if log.newest > newest - MINUTE), key=lambda log: log.since)
+    if newest := max((log.last_start for log in logs), default=0):
+        return min((log for log in logs if log.last_start > newest - MINUTE), key=lambda log: log.since)
     if problems:
         raise CronLogError("; ".join(problems))
     if logs:
-        raise CronLogError(f"no run of cron is in {' or '.join(log.name for log in logs)} yet: {NOT_LOGGED}")
+        raise CronLogError(f"no run of cron is in {' or '.join(log.name for log in logs)} yet: {LOGGING_HINT}")
     names = ", ".join(f"/{name}" for name in _LOG_FILES)
     raise CronLogError(f"there is no journal, and none of {names}: start a syslog service, or use dkron compare --log")
 
@@ -100,9 +100,9 @@ def _read_journal_log(since: TimeNs, now: TimeNs) -> CronLog:
                 if (entry.time <= since and (started or count > 1000)) or time.monotonic() > deadline:
                     begin = entry.time
                     break
-                for event in journal_events([entry]):
+                for event in parse_journal_events([entry]):
                     events.append(event)
-                    started |= event.told is Told.START
+                    started |= event.kind is CronEventKind.START
     except JournalError as error:
         raise CronLogError(str(error)) from error
     return CronLog("the journal", begin, now, sorted(events, key=lambda event: event.time))
@@ -166,7 +166,7 @@ def _read_backwards(files: Sequence[_CronLogFile], zone: Zone, since: TimeNs, no
 
 
 def _parse_blocks(parts: Sequence[Sequence[str]], zone: Zone, now: TimeNs) -> list[CronEvent]:
-    return syslog_events((line for part in reversed(parts) for line in part), zone, now)
+    return parse_syslog_events((line for part in reversed(parts) for line in part), zone, now)
 
 
 def _read_blocks(path: Path) -> Iterator[bytes]:
@@ -198,27 +198,27 @@ def _read_compressed(path: Path) -> bytes:
 
 
 def _find_run_lines(block: bytes) -> list[str]:
-    starts = dict.fromkeys(block.rfind(b"\n", 0, match.start()) + 1 for match in TELLING.finditer(block))
+    starts = dict.fromkeys(block.rfind(b"\n", 0, match.start()) + 1 for match in RUN_LINE_PATTERN.finditer(block))
     lines = (block[start : end if (end := block.find(b"\n", start)) >= 0 else None] for start in starts)
     return [
         line.lstrip(b"\0").decode(errors="replace") for line in lines if b"cron" in line.lower() or b".scope" in line
     ]
 
 
-def _first_stamp(block: bytes, zone: Zone, now: TimeNs) -> Stamp | None:
+def _first_stamp(block: bytes, zone: Zone, now: TimeNs) -> LogTimestamp | None:
     lines = block[:4096].decode(errors="replace").split("\n")
-    return next(filter(None, (stamp_of(line, zone, now) for line in lines)), None)
+    return next(filter(None, (parse_timestamp(line, zone, now) for line in lines)), None)
 
 
 def _local_events(events: Sequence[CronEvent]) -> Sequence[CronEvent]:
     """Leave out the events of other machines that log to this one."""
-    hosts = {"", "localhost", short_name(socket.gethostname())}
+    hosts = {"", "localhost", short_host_name(socket.gethostname())}
     if len({event.host for event in events}) == 1:
         return events
-    return [event for event in events if short_name(event.host) in hosts]
+    return [event for event in events if short_host_name(event.host) in hosts]
 
 
-def short_name(host: str) -> str:
+def short_host_name(host: str) -> str:
     """Return a machine's name without its domain."""
     return host.partition(".")[0].lower()
 
@@ -226,21 +226,21 @@ def short_name(host: str) -> str:
 # ---- A copy of the records of one or many machines.
 
 
-def copied_logs(data: bytes, zone: Zone, now: TimeNs) -> dict[str, CronLog]:
+def parse_copied_logs(data: bytes, zone: Zone, now: TimeNs) -> dict[str, CronLog]:
     """Return the log of each machine in a file. Raises ValueError if it has no run of cron."""
     if re.match(rb"\s*(?:-- .*\n)?\x1e?\{", data):
         entries = [*parse_journal(data.split(b"\n"))]
-        events = sorted(journal_events(entries), key=lambda event: event.time)
+        events = sorted(parse_journal_events(entries), key=lambda event: event.time)
         times = [entry.time for entry in entries]
     else:
-        events = syslog_events(_find_run_lines(data), zone, now)
+        events = parse_syslog_events(_find_run_lines(data), zone, now)
         last = b"\n".join(reversed(data[-4096:].split(b"\n")[1:]))
         times = [stamp.late for stamp in (_first_stamp(data, zone, now),) if stamp]
         times += [stamp.early for stamp in (_first_stamp(last, zone, now),) if stamp]
     hosts: defaultdict[str, list[CronEvent]] = defaultdict(list)
     for event in events:
         hosts[event.host].append(event)
-    if not any(event.told is Told.START for event in events):
+    if not any(event.kind is CronEventKind.START for event in events):
         raise ValueError(
             "it has no run of cron: give a syslog file, such as /var/log/syslog or /var/log/cron, or the output of"
             " `journalctl -o json -t CRON -t CROND`"

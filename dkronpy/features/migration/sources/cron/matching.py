@@ -13,11 +13,11 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from dkronpy.core.model.names import Names, is_made_from, name_for, spelled
-from dkronpy.core.values.fields import MAX_TEXT
+from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, replace_invalid_chars, to_job_name
+from dkronpy.core.values.fields import MAX_TEXT_CHARS
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
-from dkronpy.features.migration.importer.mapped import Mapped, program_name, renamed
-from dkronpy.features.migration.sources.cron.names import work_of
+from dkronpy.features.migration.importer.imported_job import ImportedJob, program_name, with_name
+from dkronpy.features.migration.sources.cron.names import summarize_command
 from dkronpy.util.files.text import STANDARD_INPUT
 
 _LOCATION_PATTERN: Final = re.compile(r"(.+), line \d+", re.DOTALL)
@@ -25,14 +25,14 @@ _CD_LINE_PATTERN: Final = re.compile(r"cd (?:[^\n]* \|\| exit 1|/)\n")
 """The line that an import puts before a command, to start it in the user's home."""
 
 
-class Origin(NamedTuple):
+class CrontabImportScope(NamedTuple):
     """The crontab files or directories that an import reads, and the `tags` and name `prefix` that its jobs get."""
 
     files: Sequence[str]
     tags: Mapping[str, str]
     prefix: str = ""
 
-    def has(self, file: str) -> bool:
+    def includes(self, file: str) -> bool:
         """Whether a file is one of `files`, or lies in one of these directories."""
         return any(file == name or file.startswith(f"{name.rstrip('/')}/") for name in self.files)
 
@@ -80,11 +80,13 @@ def _other_cron_rule(lines: Mapping[int, _ImportedLine], common: str) -> _LineMa
     return _LineMatchRule(f"start {common}", is_other_cron)
 
 
-def _build_rules(jobs: Sequence[Mapped], lines: Mapping[int, _ImportedLine], prefix: str) -> tuple[_LineMatchRule, ...]:
+def _build_rules(
+    jobs: Sequence[ImportedJob], lines: Mapping[int, _ImportedLine], prefix: str
+) -> tuple[_LineMatchRule, ...]:
     """Return the matching rules, from the most to the least certain."""
 
     def has_chosen_name(index: int, _old: _ImportedLine) -> bool:
-        return jobs[index].chosen
+        return jobs[index].is_name_chosen
 
     def has_related_name(index: int, old: _ImportedLine) -> bool:
         return _may_be_named(jobs[index], old, prefix)
@@ -100,21 +102,24 @@ def _build_rules(jobs: Sequence[Mapped], lines: Mapping[int, _ImportedLine], pre
     )
 
 
-def _may_be_named(job: Mapped, old: _ImportedLine, prefix: str) -> bool:
+def _may_be_named(job: ImportedJob, old: _ImportedLine, prefix: str) -> bool:
     """Whether an import of this line may have named the old job. Up to release 0.2, the name was the first word."""
-    base_names = [job.wish, *([] if job.chosen else [program_name(job.command)])]
-    if any(is_made_from(old.name, name_for(prefix + base_name)) for base_name in base_names):
+    base_names = [job.base_name, *([] if job.is_name_chosen else [program_name(job.command)])]
+    if any(is_numbered_variant(old.name, to_job_name(prefix + base_name)) for base_name in base_names):
         return True
-    work = work_of(job.command).name
-    return f"{old.name}-".startswith(f"{spelled(prefix)}{work}-") and work_of(old.command).name == work
+    work = summarize_command(job.command).name
+    return (
+        f"{old.name}-".startswith(f"{replace_invalid_chars(prefix)}{work}-")
+        and summarize_command(old.command).name == work
+    )
 
 
 def match_jobs(
-    jobs: Sequence[Mapped], stored: Iterable[Mapping[str, Any]], scope: Origin
-) -> tuple[list[Mapped], list[Mapped]]:
+    jobs: Sequence[ImportedJob], stored: Iterable[Mapping[str, Any]], scope: CrontabImportScope
+) -> tuple[list[ImportedJob], list[ImportedJob]]:
     """Return the jobs of crontabs under the names that they have on the server, and the server's jobs that the crontabs
     no longer have. `stored` are all jobs on the server."""
-    prefix = spelled(scope.prefix)
+    prefix = replace_invalid_chars(scope.prefix)
     old_lines = [
         line for job in stored if job["name"].startswith(prefix) and (line := _line_from_job(job, job["name"]))
     ]
@@ -122,15 +127,15 @@ def match_jobs(
         return [*jobs], []
     lines = {index: line for index, job in enumerate(jobs) if (line := _line_from_job(job.document, job.name))}
     names, old_lines = _pair_lines(lines, old_lines, _build_rules(jobs, lines, scope.prefix))
-    new = Names(scope.prefix, [*names.values(), *(line.name for line in old_lines)])
-    for index in sorted(set(range(len(jobs))) - set(names), key=lambda index: (not jobs[index].chosen, index)):
-        names[index] = new.new(jobs[index].wish)
+    new = UniqueNameGenerator(scope.prefix, [*names.values(), *(line.name for line in old_lines)])
+    for index in sorted(set(range(len(jobs))) - set(names), key=lambda index: (not jobs[index].is_name_chosen, index)):
+        names[index] = new.generate(jobs[index].base_name)
     invalid = [job for job in jobs if job.problem]
     users = {line.user for line in lines.values()}
     gone = [
-        Mapped(line.name, {}, "cron", line.place)
+        ImportedJob(line.name, {}, "cron", line.place)
         for line in old_lines
-        if scope.has(line.file)
+        if scope.includes(line.file)
         and line.tags == frozenset(scope.tags.items())
         and (line.file != STANDARD_INPUT or line.user in users)
         and not any(_may_be_named(job, line, scope.prefix) for job in invalid)
@@ -138,14 +143,14 @@ def match_jobs(
     return [_with_name(job, names[index]) for index, job in enumerate(jobs)], gone
 
 
-def _with_name(job: Mapped, name: str) -> Mapped:
-    if job.chosen and name != job.name and not job.problem:
+def _with_name(job: ImportedJob, name: str) -> ImportedJob:
+    if job.is_name_chosen and name != job.name and not job.problem:
         text = f"it is not called {job.name}, because an import renames no job: delete the old one first"
         job = dataclasses.replace(job, changes=(*job.changes, ImportChange(ChangeKind.NAME, text)))
-    return renamed(job, name)
+    return with_name(job, name)
 
 
-def earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mapping[str, Any]]) -> dict[int, str]:
+def find_earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mapping[str, Any]]) -> dict[int, str]:
     """Map the index of each document to the name of an imported job with the same command. Names and locations are
     ignored, because they say nothing about a pasted crontab."""
     lines = {number: line for number, job in enumerate(documents) if (line := _line_from_job(job, ""))}
@@ -185,7 +190,7 @@ def _line_from_job(job: Mapping[str, Any], name: str) -> _ImportedLine | None:
     return _ImportedLine(
         name,
         place,
-        metadata.get("imported_command") or _original_command(config["command"])[:MAX_TEXT],
+        metadata.get("imported_command") or _original_command(config["command"])[:MAX_TEXT_CHARS],
         base64.b64decode(config.get("payload", "")).rstrip(b"\n"),
         config.get("su", ""),
         (job["schedule"], job.get("timezone", "")),

@@ -9,24 +9,24 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.names import spelled
-from dkronpy.features.migration.importer.mapped import BUILTIN, program_name
+from dkronpy.core.model.names import replace_invalid_chars
+from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN, program_name
 
 # ---- Gives the lines of a crontab names that tell them apart.
 
 _MAX_DETAILS: Final = 3
 
 
-class Work(NamedTuple):
+class CommandSummary(NamedTuple):
     """A `name` for what a command does, and `details` that distinguish it from similar commands, the best first."""
 
     name: str
     details: tuple[str, ...] = ()
 
 
-def wishes(commands: Sequence[str]) -> list[str]:
+def suggest_names(commands: Sequence[str]) -> list[str]:
     """Return a name for each command. Commands only share one if they have no word that tells them apart."""
-    summaries = [work_of(command) for command in commands]
+    summaries = [summarize_command(command) for command in commands]
     for _ in range(_MAX_DETAILS):
         groups: defaultdict[str, list[int]] = defaultdict(list)
         for index, summary in enumerate(summaries):
@@ -35,11 +35,11 @@ def wishes(commands: Sequence[str]) -> list[str]:
             shared = set(summaries[group[0]].details).intersection(*(summaries[index].details for index in group))
             for index in group if len(group) > 1 else ():
                 distinct = [detail for detail in summaries[index].details if detail not in shared]
-                summaries[index] = Work("-".join([name, *distinct[:1]]), tuple(distinct[1:]))
+                summaries[index] = CommandSummary("-".join([name, *distinct[:1]]), tuple(distinct[1:]))
     return [summary.name for summary in summaries]
 
 
-def work_of(command: str) -> Work:
+def summarize_command(command: str) -> CommandSummary:
     """Summarize the first program of a command that does real work, unlike `cd` or a test."""
     folders: list[str] = []
     calls = [*_split_calls(command)]
@@ -50,9 +50,11 @@ def work_of(command: str) -> Work:
             name, details = _name_call(call.words, folders)
             later = (_stem(other.words[0]) for other in calls[index + 1 :] if not _is_preparation(other.words[0]))
             details += [*folders, *map(_stem, call.files), *later]
-            return Work(name, tuple(dict.fromkeys(word for word in details if word and word not in name.split("-"))))
+            return CommandSummary(
+                name, tuple(dict.fromkeys(word for word in details if word and word not in name.split("-")))
+            )
     last = calls[-1] if calls else _ProgramCall([command], [])
-    return Work(program_name(last.words[0]), tuple(filter(None, map(_stem, last.files))))
+    return CommandSummary(program_name(last.words[0]), tuple(filter(None, map(_stem, last.files))))
 
 
 # ---- Splits a command into the programs that it runs, and strips wrappers such as `sudo`.
@@ -105,10 +107,10 @@ _WRAPPER_PROGRAMS: Final = {
     "xvfb-run": (0, ""),
 }
 """Programs that run another one: how many arguments they have before it, and their options that take a value."""
-INTERPRETER: Final = re.compile(r"(?:php|python|perl|ruby|node|java)[0-9.]*")
+INTERPRETER_PATTERN: Final = re.compile(r"(?:php|python|perl|ruby|node|java)[0-9.]*")
 """Programs that run a file."""
 _RUNS_FILE_PATTERN: Final = re.compile(
-    rf"{INTERPRETER.pattern}|(?:ba|da|a|k|z)?sh|php-c[gl]i|nodejs|Rscript|lua|\$\{{?\w+\}}?"
+    rf"{INTERPRETER_PATTERN.pattern}|(?:ba|da|a|k|z)?sh|php-c[gl]i|nodejs|Rscript|lua|\$\{{?\w+\}}?"
 )
 _MAX_WRAPPER_DEPTH: Final = 20
 
@@ -228,7 +230,7 @@ _MAX_WORD_CHARS: Final = 40
 
 def _is_preparation(program: str) -> bool:
     name = program.rpartition("/")[2]
-    return bool(BUILTIN.fullmatch(name) or _PREPARATION_PATTERN.fullmatch(name))
+    return bool(SHELL_BUILTIN_PATTERN.fullmatch(name) or _PREPARATION_PATTERN.fullmatch(name))
 
 
 def _name_call(words: Sequence[str], folders: Sequence[str]) -> tuple[str, list[str]]:
@@ -301,4 +303,4 @@ def _stem(path: str) -> str:
 
 
 def _slugify(text: str) -> str:
-    return spelled(re.sub(r"\W+", "-", unicodedata.normalize("NFKC", text)))[:_MAX_WORD_CHARS].strip("-")
+    return replace_invalid_chars(re.sub(r"\W+", "-", unicodedata.normalize("NFKC", text)))[:_MAX_WORD_CHARS].strip("-")

@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from msgspec.structs import asdict
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import Names
+from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
-from dkronpy.features.migration.sources.cron.files import ELSEWHERE, has_users, is_script
-from dkronpy.features.migration.sources.cron.importer import NO_USER, Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.kinds import difference, text_cron
-from dkronpy.features.migration.sources.cron.lines import entries
-from dkronpy.features.migration.sources.cron.matching import earlier_jobs
+from dkronpy.features.migration.sources.cron.files import UNKNOWN_MACHINE, has_user_column, is_script
+from dkronpy.features.migration.sources.cron.importer import NO_USER_CHANGE, Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.kinds import describe_ambiguous_line, detect_cron_from_text
+from dkronpy.features.migration.sources.cron.lines import parse_entries
+from dkronpy.features.migration.sources.cron.matching import find_earlier_jobs
 
 
 def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
@@ -29,40 +29,40 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     try:
         system = pasted.system
         if system is None:
-            system = pasted.cron is not CronKind.BUSYBOX and has_users(pasted.text, ELSEWHERE)
+            system = pasted.cron is not CronKind.BUSYBOX and has_user_column(pasted.text, UNKNOWN_MACHINE)
     except ValueError as error:
         raise SpecError([("system", f"{error}: say whether the lines name users")]) from None
-    known_cron = (None if system else pasted.cron) or text_cron(pasted.text, system=system)
+    known_cron = (None if system else pasted.cron) or detect_cron_from_text(pasted.text, system=system)
     cron, cron_hint = known_cron or CronKind.VIXIE, "" if known_cron else "say which cron reads the crontab"
-    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, fix=cron_hint)])
+    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)])
     documents = [_build_document(job, pasted) for job in jobs]
-    earlier = earlier_jobs(documents, map(asdict, stored))
-    names = Names(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
-    crontab_entries = [*entries(pasted.text, cron)]
+    earlier = find_earlier_jobs(documents, map(asdict, stored))
+    names = UniqueNameGenerator(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
+    crontab_entries = [*parse_entries(pasted.text, cron)]
     # Lines that were not imported before are named first, so that they get the names without a number.
-    for index in sorted(range(len(jobs)), key=lambda index: (index in earlier, not jobs[index].chosen)):
+    for index in sorted(range(len(jobs)), key=lambda index: (index in earlier, not jobs[index].is_name_chosen)):
         if documents[index]:
             chosen = pasted.names.get(str(crontab_entries[index].number))
-            documents[index]["name"] = names.new(jobs[index].wish) if chosen is None else chosen
+            documents[index]["name"] = names.generate(jobs[index].base_name) if chosen is None else chosen
     lines = [
         PastedLine(
             entry.number,
             entry.line,
             documents[index],
             _notes(job),
-            job.problem.removeprefix(f"{job.place}: "),
+            job.problem.removeprefix(f"{job.location}: "),
             earlier.get(index, ""),
         )
         for index, (entry, job) in enumerate(zip(crontab_entries, jobs, strict=True))
     ]
-    return PastedLines(system, cron, "" if known_cron else difference(pasted.text), lines)
+    return PastedLines(system, cron, "" if known_cron else describe_ambiguous_line(pasted.text), lines)
 
 
-def _build_document(job: Mapped, pasted: PastedCrontab) -> Json:
+def _build_document(job: ImportedJob, pasted: PastedCrontab) -> Json:
     defaults = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
     return {} if job.problem else {**{field: value for field, value in defaults.items() if value}, **job.document}
 
 
-def _notes(job: Mapped) -> list[str]:
+def _notes(job: ImportedJob) -> list[str]:
     """Return how the job differs from cron, except in time zone and user, which the request has fields for."""
-    return [change.text for change in job.changes if change.kind is not ChangeKind.ZONE and change != NO_USER]
+    return [change.text for change in job.changes if change.kind is not ChangeKind.ZONE and change != NO_USER_CHANGE]

@@ -6,11 +6,17 @@ import re
 import shlex
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.names import Names
-from dkronpy.features.migration.importer.mapped import BUILTIN, Mapped
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.core.model.names import UniqueNameGenerator
+from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN, ImportedJob
+from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.lines import RECORDED, Entry, command_of, comment_of, entries
+from dkronpy.features.migration.sources.cron.lines import (
+    RECORD_COMMAND_PATTERN,
+    CrontabEntry,
+    find_shell_comment,
+    parse_entries,
+    split_command,
+)
 
 _MAX_COMMAND_BYTES: Final = 998
 """The longest command that Vixie's cron accepts."""
@@ -30,39 +36,43 @@ _REDIRECTION_PATTERN: Final = re.compile(r"[0-9]*[<>]&[0-9-]+|&>>?")
 """Redirections with a character that is otherwise an operator."""
 
 
-class Recorded(NamedTuple):
+class WrappedCrontab(NamedTuple):
     """The new crontab, and notes on the lines that stay as they are."""
 
     text: str
     notes: list[str]
 
 
-def recorded(crontab: Crontab, prefix: str, program: str) -> Recorded:
+def wrap_crontab(crontab: Crontab, prefix: str, program: str) -> WrappedCrontab:
     """Return the crontab with each command wrapped in `program`, the shell's text for `dkron record`.
 
     The jobs have the names that an import gives them. Commands that are wrapped already only get their new schedule."""
     text = crontab.text
-    names = Names(prefix, (match[1] for match in RECORDED.finditer(text)))
+    names = UniqueNameGenerator(prefix, (match[1] for match in RECORD_COMMAND_PATTERN.finditer(text)))
     lines = text.split("\n")
     notes: dict[int, str] = {}
-    jobs = zip(entries(text, crontab.cron), read_crontabs([crontab], prefix), strict=True)
-    for entry, job in sorted(jobs, key=lambda pair: not pair[1].chosen):
-        if entry.taken:
+    jobs = zip(parse_entries(text, crontab.cron), read_crontabs([crontab], prefix), strict=True)
+    for entry, job in sorted(jobs, key=lambda pair: not pair[1].is_name_chosen):
+        if entry.cut_over_job:
             continue
         index = entry.number - 1
-        if match := RECORDED.search(lines[index]):
+        if match := RECORD_COMMAND_PATTERN.search(lines[index]):
             lines[index] = _update_schedule(lines[index], match, job)
             continue
         try:
-            if index and lines[index - 1].endswith("\\") and crontab.fix:
-                raise ValueError(f"BusyBox's crond joins it with the line above, but other crons don't: {crontab.fix}")
+            if index and lines[index - 1].endswith("\\") and crontab.cron_hint:
+                raise ValueError(
+                    f"BusyBox's crond joins it with the line above, but other crons don't: {crontab.cron_hint}"
+                )
             lines[index] = _wrap_line(lines[index], crontab, entry, program, job, names)
         except ValueError as error:
-            notes[index] = f"{job.place} stays as it is: {error}"
-    return Recorded("\n".join(lines), [notes[index] for index in sorted(notes)])
+            notes[index] = f"{job.location} stays as it is: {error}"
+    return WrappedCrontab("\n".join(lines), [notes[index] for index in sorted(notes)])
 
 
-def _wrap_line(line: str, crontab: Crontab, entry: Entry, program: str, job: Mapped, names: Names) -> str:
+def _wrap_line(
+    line: str, crontab: Crontab, entry: CrontabEntry, program: str, job: ImportedJob, names: UniqueNameGenerator
+) -> str:
     """Return a line with its command wrapped. Raises ValueError if that is not possible."""
     parts = (_SYSTEM_LINE_PATTERN if crontab.system else _USER_LINE_PATTERN).fullmatch(line)
     if parts is None:
@@ -73,10 +83,14 @@ def _wrap_line(line: str, crontab: Crontab, entry: Entry, program: str, job: Map
         raise ValueError(r"not every cron reads \\% alike")
     if shell.rpartition("/")[2] not in _KNOWN_SHELLS:
         raise ValueError(f"{shell} may not be a shell")
-    if text.endswith("\\") and (crontab.fix or not vixie):
+    if text.endswith("\\") and (crontab.cron_hint or not vixie):
         raise ValueError("BusyBox's crond joins it with the next line: write the command on one line")
-    command = _for_any_cron(text, shell, crontab.fix) if crontab.fix else _as_single_program(text, shell, crontab.cron)
-    name, settings = names.new(job.wish), _schedule_options(job)
+    command = (
+        _for_any_cron(text, shell, crontab.cron_hint)
+        if crontab.cron_hint
+        else _as_single_program(text, shell, crontab.cron)
+    )
+    name, settings = names.generate(job.base_name), _schedule_options(job)
     # If the line gets too long, try again without the schedule.
     for options in (settings, ()):
         start = " ".join([program, *options, name, "-- "])
@@ -92,7 +106,7 @@ def _wrap_line(line: str, crontab: Crontab, entry: Entry, program: str, job: Map
 
 def _for_any_cron(text: str, shell: str, cron_hint: str) -> str:
     """Call `_as_single_program` for an unknown kind of cron. Raises ValueError if the result depends on the kind."""
-    comment = comment_of(text)
+    comment = find_shell_comment(text)
     forms = {_as_single_program(text.removesuffix(comment), shell, cron) for cron in CronKind}
     if len(forms) > 1:
         raise ValueError(f"BusyBox's crond ends a command at #, and other crons at %: {cron_hint}")
@@ -101,7 +115,7 @@ def _for_any_cron(text: str, shell: str, cron_hint: str) -> str:
 
 def _as_single_program(text: str, shell: str, cron: CronKind) -> str:
     """Return the rest of a line with a single program in the place of its command."""
-    command, rest = command_of(text, cron)
+    command, rest = split_command(text, cron)
     if not rest.startswith("%"):
         command, rest = command.rstrip(), text[len(command.rstrip()) :]
     if _is_simple(command):
@@ -114,12 +128,12 @@ def _is_simple(command: str) -> bool:
     """Whether the command needs no shell of its own. Its redirections then apply to `dkron record`, which can therefore
     record output that goes to a log or to /dev/null."""
     program = command.partition(" ")[0]
-    if not _PROGRAM_PATTERN.fullmatch(program) or BUILTIN.fullmatch(program):
+    if not _PROGRAM_PATTERN.fullmatch(program) or SHELL_BUILTIN_PATTERN.fullmatch(program):
         return False
     return not _OPERATOR_PATTERN.search(_REDIRECTION_PATTERN.sub(" ", command))
 
 
-def _schedule_options(job: Mapped) -> list[str]:
+def _schedule_options(job: ImportedJob) -> list[str]:
     """Return the options with the job's schedule, if it has one that this server can follow."""
     if job.problem or job.source_fires is None:
         return []
@@ -127,7 +141,7 @@ def _schedule_options(job: Mapped) -> list[str]:
     return [f"--{name} {shlex.quote(str(value))}" for name, value in fields if value]
 
 
-def _update_schedule(line: str, match: re.Match[str], job: Mapped) -> str:
+def _update_schedule(line: str, match: re.Match[str], job: ImportedJob) -> str:
     """Return a wrapped line with the schedule that its fields have now."""
     old, settings = _SCHEDULE_OPTION_PATTERN.search(match[0]), _schedule_options(job)
     if old is None or not settings:

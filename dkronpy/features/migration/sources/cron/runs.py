@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from dkronpy.core.values.units import MINUTE, TimeNs
-from dkronpy.features.migration.model.move import CronKind, OldRun
-from dkronpy.features.migration.sources.cron.lines import command_of
-from dkronpy.features.migration.sources.cron.log_lines import CronEvent, Told
+from dkronpy.features.migration.model.migration import CronKind, OldRun
+from dkronpy.features.migration.sources.cron.lines import split_command
+from dkronpy.features.migration.sources.cron.log_lines import CronEvent, CronEventKind
 from dkronpy.features.migration.sources.cron.times import cron_fires
 
 _MAX_START_DELAY_NS: Final = 180 * MINUTE
@@ -62,7 +62,7 @@ class LoggedRuns:
         self._events = events
         self._lines = lines
 
-    def of(self, line: CronLine) -> list[LoggedRun]:
+    def for_line(self, line: CronLine) -> list[LoggedRun]:
         """Return the runs of one of the lines, oldest first."""
         return sorted(self._runs_by_line.get(line, ()), key=lambda logged: logged.run.started)
 
@@ -89,7 +89,7 @@ def _starts_with(command: str, text: str) -> bool:
 def _logged_forms(command: str) -> set[str]:
     """Return how a command can appear in a log. Vixie's crons end it at `%`, and BusyBox at `#`."""
     command = re.sub(r"^-n\s+", "", command)
-    return {_normalize(command_of(command, cron)[0]) for cron in CronKind}
+    return {_normalize(split_command(command, cron)[0]) for cron in CronKind}
 
 
 def _normalize(text: str) -> str:
@@ -110,14 +110,14 @@ def _collect_runs(events: Iterable[CronEvent]) -> dict[tuple[str, str], list[Log
     runs: defaultdict[tuple[str, str], list[LoggedRun]] = defaultdict(list)
     position_by_pid: dict[int, tuple[list[LoggedRun], int]] = {}
     for event in events:
-        if event.told is Told.FAILURE:
+        if event.kind is CronEventKind.FAILURE:
             if event.pid in position_by_pid:
                 group, index = position_by_pid.pop(event.pid)
                 run = replace(group[index].run, finished=event.time, success=False, exit_code=event.exit_code)
                 group[index] = group[index]._replace(run=run)
             continue
         group = runs[event.user, _normalize(event.command)]
-        if event.told is Told.START:
+        if event.kind is CronEventKind.START:
             position_by_pid[event.pid] = group, len(group)
             group.append(LoggedRun(OldRun(event.time), event.pid))
         elif recent := range(max(len(group) - 100, 0), len(group)):

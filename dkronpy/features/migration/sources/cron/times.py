@@ -12,14 +12,21 @@ from itertools import islice, product
 from typing import Final, NamedTuple
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, HOUR, MINUTE, MONTH, WEEKDAY, Field, expand
-from dkronpy.core.schedule.zones import DAY as SECONDS_A_DAY
-from dkronpy.core.schedule.zones import EPOCH_ORDINAL, Zone, zone
+from dkronpy.core.schedule.cron import (
+    DAY_OF_MONTH_FIELD,
+    HOUR_FIELD,
+    MINUTE_FIELD,
+    MONTH_FIELD,
+    WEEKDAY_FIELD,
+    CronField,
+    expand_field,
+)
+from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, Zone, get_zone
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.model.migration import CronKind
 
-REBOOT: Final = "@reboot"
-_TIME_FIELDS: Final = (MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
+REBOOT_SCHEDULE: Final = "@reboot"
+_TIME_FIELDS: Final = (MINUTE_FIELD, HOUR_FIELD, DAY_OF_MONTH_FIELD, MONTH_FIELD, WEEKDAY_FIELD)
 _NAMED_SCHEDULES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -38,7 +45,7 @@ _MAX_SEARCH_DAYS: Final = 12 * 366
 """The next 29 February can be eight years away."""
 
 
-class Values(NamedTuple):
+class CrontabField(NamedTuple):
     """The values of a time field. `star` says whether the field counts as a wildcard, which affects how the two day
     fields combine and what happens at clock changes."""
 
@@ -48,31 +55,31 @@ class Values(NamedTuple):
     def as_list(self) -> str:
         return ",".join(map(str, sorted(self.numbers)))
 
-    def is_meant_by(self, text: str, field: Field) -> bool:
+    def is_meant_by(self, text: str, field: CronField) -> bool:
         """Whether dkronpy reads a field's text as exactly these values."""
         try:
-            return expand(text, field).mask == sum(1 << number for number in self.numbers)
+            return expand_field(text, field).mask == sum(1 << number for number in self.numbers)
         except ScheduleError:
             return False
 
 
-def matches_day(day: date, days: Values, months: Values, weekdays: Values) -> bool:
+def matches_day(day: date, days: CrontabField, months: CrontabField, weekdays: CrontabField) -> bool:
     """Apply cron's rule: a date must match both day fields if one is a wildcard, and otherwise either of them."""
     combine = all if days.star or weekdays.star else any
     return day.month in months.numbers and combine((day.day in days.numbers, day.isoweekday() % 7 in weekdays.numbers))
 
 
-class Times(NamedTuple):
+class CrontabTimes(NamedTuple):
     """A line's parsed time fields. `schedule` is their equivalent in dkronpy's syntax, and `rewritten` has a message
     for each field that had to change. `is_random` says whether cron picks a time at random."""
 
     schedule: str
     rewritten: tuple[str, ...]
-    drawn: bool
-    values: tuple[Values, ...]
+    is_random: bool
+    values: tuple[CrontabField, ...]
 
     @property
-    def fires(self) -> tuple[object, ...]:
+    def canonical_form(self) -> tuple[object, ...]:
         """A value that is equal for all spellings of the same schedule."""
         minutes, hours, days, months, weekdays = self.values
         join = all if days.star or weekdays.star else any
@@ -82,10 +89,10 @@ class Times(NamedTuple):
 
 
 @functools.lru_cache(maxsize=16384)
-def read_times(text: str, cron: CronKind = CronKind.VIXIE) -> Times:
+def parse_times(text: str, cron: CronKind = CronKind.VIXIE) -> CrontabTimes:
     """Read five fields, or a name such as `@daily`. Raises ValueError, which names the field."""
     if text.startswith("@") and text not in _NAMED_SCHEDULES:
-        raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED_SCHEDULES, REBOOT))}")
+        raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED_SCHEDULES, REBOOT_SCHEDULE))}")
     texts = _NAMED_SCHEDULES.get(text, text).split()
     if cron is CronKind.BUSYBOX:
         return _busybox_times(texts)
@@ -96,16 +103,16 @@ def read_times(text: str, cron: CronKind = CronKind.VIXIE) -> Times:
         for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
         if old != new and _RANDOM_MARKER not in old
     )
-    return Times(" ".join(translated), rewritten, any(_RANDOM_MARKER in part for part in texts), tuple(parsed))
+    return CrontabTimes(" ".join(translated), rewritten, any(_RANDOM_MARKER in part for part in texts), tuple(parsed))
 
 
 @functools.lru_cache(maxsize=16384)
 def cron_fires(text: str, timezone: str, after: TimeNs, count: int, cron: CronKind = CronKind.VIXIE) -> list[TimeNs]:
     """Return the next times at which cron would run the line."""
-    return list(islice(_iterate_fires(read_times(text, cron).values, zone(timezone), after, cron), count))
+    return list(islice(_iterate_fires(parse_times(text, cron).values, get_zone(timezone), after, cron), count))
 
 
-def _parse_field(text: str, field: Field) -> Values:
+def _parse_field(text: str, field: CronField) -> CrontabField:
     """Return a field's values as cron reads it. Raises ValueError."""
     high = field.high
     numbers: set[int] = set()
@@ -127,21 +134,21 @@ def _parse_field(text: str, field: Field) -> Values:
             top = high
         else:
             top = _parse_number(last or first, field)
-        if field is WEEKDAY and last and top == 0 < low:
+        if field is WEEKDAY_FIELD and last and top == 0 < low:
             top = 7  # cronie's fri-sun
         if field.low <= top < low <= high and step != "0":
-            expand(item, field)  # raises an error with the two ranges to write instead
+            expand_field(item, field)  # raises an error with the two ranges to write instead
         if not field.low <= low <= top <= high or step == "0":
             raise ValueError(
                 f"{field.name}: {item!r} must be within {field.low}-{high}, in ascending order, with a step from 1"
             )
         numbers.update(range(low, top + 1, int(step or 1)))
-    if field is WEEKDAY:
+    if field is WEEKDAY_FIELD:
         numbers = {number % 7 for number in numbers}
-    return Values(frozenset(numbers), text.startswith("*"))
+    return CrontabField(frozenset(numbers), text.startswith("*"))
 
 
-def _parse_number(text: str, field: Field) -> int:
+def _parse_number(text: str, field: CronField) -> int:
     names = field.names.split()
     if text.upper() in names:
         return names.index(text.upper()) + field.low
@@ -150,7 +157,7 @@ def _parse_number(text: str, field: Field) -> int:
     return int(text)
 
 
-def _translate_field(text: str, field: Field, parsed: Values) -> str:
+def _translate_field(text: str, field: CronField, parsed: CrontabField) -> str:
     """Return a field's text in dkronpy's syntax, with the meaning that it has for cron."""
     if _RANDOM_MARKER in text:
         if "," in text or "/" in text:
@@ -162,21 +169,21 @@ def _translate_field(text: str, field: Field, parsed: Values) -> str:
         return text
     values = parsed.as_list()
     # Keep the star: it decides whether a day must match both of its fields.
-    return f"*/{field.high},{values}" if parsed.star and field in (DAY_OF_MONTH, WEEKDAY) else values
+    return f"*/{field.high},{values}" if parsed.star and field in (DAY_OF_MONTH_FIELD, WEEKDAY_FIELD) else values
 
 
-def _busybox_times(texts: list[str]) -> Times:
+def _busybox_times(texts: list[str]) -> CrontabTimes:
     """Read five fields as BusyBox's crond does. A day must match one of its fields, unless that has all values."""
     numbers = [_busybox_numbers(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
-    parsed: list[Values] = []
+    parsed: list[CrontabField] = []
     translated: list[str] = []
     for text, field, field_numbers in zip(texts, _TIME_FIELDS, numbers, strict=True):
         has_all = len(field_numbers) == _busybox_size(field)
-        values = Values(frozenset(number for number in field_numbers if number >= field.low), has_all)
+        values = CrontabField(frozenset(number for number in field_numbers if number >= field.low), has_all)
         if not values.numbers:
             raise ValueError(f"{field.name}: {text!r} has no day for BusyBox's crond, which counts its steps from 0")
         parsed.append(values)
-        if field in (DAY_OF_MONTH, WEEKDAY) and has_all != text.startswith("*"):
+        if field in (DAY_OF_MONTH_FIELD, WEEKDAY_FIELD) and has_all != text.startswith("*"):
             translated.append("*" if has_all else values.as_list())
         else:
             translated.append(_translate_field(text, field, values))
@@ -185,17 +192,17 @@ def _busybox_times(texts: list[str]) -> Times:
         for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
         if old != new
     )
-    return Times(" ".join(translated), rewritten, False, tuple(parsed))
+    return CrontabTimes(" ".join(translated), rewritten, False, tuple(parsed))
 
 
-def _busybox_size(field: Field) -> int:
+def _busybox_size(field: CronField) -> int:
     """Return how many values a field has for BusyBox's crond, whose months begin with day 0."""
-    return field.high + 1 if field is DAY_OF_MONTH else field.modulus
+    return field.high + 1 if field is DAY_OF_MONTH_FIELD else field.modulus
 
 
-def _busybox_numbers(text: str, field: Field) -> set[int]:
+def _busybox_numbers(text: str, field: CronField) -> set[int]:
     """Return a field's values. A range may run past the end of the field, and a step needs a range."""
-    size, low = _busybox_size(field), int(field is MONTH)
+    size, low = _busybox_size(field), int(field is MONTH_FIELD)
     numbers: set[int] = set()
     for item in text.split(","):
         match = _ITEM_PATTERN.fullmatch(item)
@@ -204,10 +211,10 @@ def _busybox_numbers(text: str, field: Field) -> set[int]:
         first, _, last, step = match.groups()
         start = low if first == "*" else _parse_number(first, field)
         end = low + size - 1 if first == "*" else _parse_number(last or first, field)
-        if field is WEEKDAY and start <= 1 and end == 7:
+        if field is WEEKDAY_FIELD and start <= 1 and end == 7:
             start, end = 0, 6
         if not (low <= start < low + size and low <= end < low + size):
-            if field is WEEKDAY and 7 in (start, end):
+            if field is WEEKDAY_FIELD and 7 in (start, end):
                 raise ValueError(f"BusyBox's crond has no weekday 7, and runs {item!r} every day: write 0, or *")
             raise ValueError(f"{field.name}: {item!r} must be within {field.low}-{low + size - 1}")
         steps = range(0, (end - start) % size + 1, int(step or 1))
@@ -215,22 +222,22 @@ def _busybox_numbers(text: str, field: Field) -> set[int]:
     return numbers
 
 
-def _iterate_fires(parsed: tuple[Values, ...], timezone: Zone, after: TimeNs, cron: CronKind) -> Iterator[TimeNs]:
+def _iterate_fires(parsed: tuple[CrontabField, ...], timezone: Zone, after: TimeNs, cron: CronKind) -> Iterator[TimeNs]:
     minutes, hours, days, months, weekdays = parsed
     wildcard = minutes.star or hours.star or cron is CronKind.BUSYBOX
     clock = [hour * 3600 + minute * 60 for hour, minute in product(sorted(hours.numbers), sorted(minutes.numbers))]
-    today = timezone.to_local(after // SECOND) // SECONDS_A_DAY
+    today = timezone.to_local(after // SECOND) // DAY_SECONDS
     for number in range(today - 1, today + _MAX_SEARCH_DAYS):
         if matches_day(date.fromordinal(number + EPOCH_ORDINAL), days, months, weekdays):
-            times = _fires_on_day(number * SECONDS_A_DAY, clock, timezone, wildcard=wildcard)
+            times = _fires_on_day(number * DAY_SECONDS, clock, timezone, wildcard=wildcard)
             yield from (time * SECOND for time in times if time * SECOND > after)
 
 
 def _fires_on_day(midnight: int, clock: list[int], timezone: Zone, *, wildcard: bool) -> list[int]:
     """Return when (seconds since the epoch) cron runs on a day. `midnight` is its start on the local clock, and `clock`
     has the times in seconds after it."""
-    begin, end = timezone.to_utc(midnight), timezone.to_utc(midnight + SECONDS_A_DAY)
-    if end - begin == SECONDS_A_DAY:
+    begin, end = timezone.to_utc(midnight), timezone.to_utc(midnight + DAY_SECONDS)
+    if end - begin == DAY_SECONDS:
         return [begin + time for time in clock]
     if wildcard:  # whenever the clock shows one of the times
         local_times = {midnight + time for time in clock}

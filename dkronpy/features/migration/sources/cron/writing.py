@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import IO, Final
 
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.migration.sources.cron.files import SPOOLS, own_name
-from dkronpy.features.migration.sources.cron.importer import PATH
+from dkronpy.features.migration.sources.cron.files import SPOOL_DIRS, current_user_name
+from dkronpy.features.migration.sources.cron.importer import CRON_PATH
 from dkronpy.util.files.text import FormatError, read_bytes
 
 _WRITE_TIMEOUT_SECONDS: Final = 4
@@ -31,11 +31,11 @@ class CrontabError(Exception):
     """A crontab can't be changed. The message says what helps."""
 
 
-class CrontabUnreadable(CrontabError):
+class CrontabUnreadableError(CrontabError):
     """A crontab's content is unknown."""
 
 
-class CrontabBusy(Exception):
+class CrontabBusyError(Exception):
     """A change failed for a temporary reason, or its outcome is unknown. The caller should try again."""
 
 
@@ -53,9 +53,9 @@ class CrontabFile:
         try:
             return _read_text(self.path) if self.path.is_file() else ""
         except (OSError, FormatError) as error:
-            raise CrontabUnreadable(f"cannot read {self}: {getattr(error, 'strerror', error)}") from error
+            raise CrontabUnreadableError(f"cannot read {self}: {getattr(error, 'strerror', error)}") from error
 
-    def guard(self) -> Path:
+    def lock_path(self) -> Path:
         """Return what to lock during a change. Raises CrontabError if this process can't change the crontab."""
         target = self.path.resolve()
         stat = target.stat()
@@ -65,7 +65,7 @@ class CrontabFile:
             raise CrontabError(f"{target} is mounted or has hard links, so it can't be replaced: switch with --by-hand")
         return target.parent
 
-    def write(self, text: str, run: Run) -> None:
+    def write(self, text: str, run: InstallCommandRunner) -> None:
         target = self.path.resolve()
         draft = target.with_name(f".{target.name}.dkronpy")  # no cron reads a name that begins with a dot
         try:
@@ -103,12 +103,12 @@ class UserCrontab:
         except (KeyError, ValueError):
             return ""
         try:  # if possible without `crontab`, which logs each call and escapes some characters
-            files = [file for spool in SPOOLS if (file := under(self.root, spool) / self.user).is_file()]
+            files = [file for spool in SPOOL_DIRS if (file := path_under(self.root, spool) / self.user).is_file()]
             text = _read_text(files[0]) if files else ""
         except PermissionError:
             return self._read_with_program()
         except (OSError, FormatError) as error:
-            raise CrontabUnreadable(f"cannot read {self}: {error}") from error
+            raise CrontabUnreadableError(f"cannot read {self}: {error}") from error
         return text[header.end() :] if (header := _HEADER_PATTERN.match(text)) else text
 
     def _read_with_program(self) -> str:
@@ -117,34 +117,34 @@ class UserCrontab:
                 [*self._command(), "-l"], capture_output=True, timeout=_WRITE_TIMEOUT_SECONDS, check=False
             )
         except (OSError, subprocess.TimeoutExpired, CrontabError) as error:
-            raise CrontabUnreadable(f"cannot read {self}: {error}") from error
+            raise CrontabUnreadableError(f"cannot read {self}: {error}") from error
         stderr = process.stderr.decode(errors="replace").strip()
         if process.returncode and not re.search(r"no crontab|No such file", stderr):
-            raise CrontabUnreadable(f"cannot read {self}: {stderr}")
+            raise CrontabUnreadableError(f"cannot read {self}: {stderr}")
         return process.stdout.decode(errors="surrogateescape")
 
-    def guard(self) -> Path:
+    def lock_path(self) -> Path:
         """Return what to lock during a change. Raises CrontabError if this process can't change the crontab."""
         return Path(self._command()[0]).parent
 
-    def write(self, text: str, run: Run) -> None:
+    def write(self, text: str, run: InstallCommandRunner) -> None:
         with tempfile.TemporaryFile() as file:  # from a pipe, `crontab` would install half of it if this process died
             file.write(text.encode(errors="surrogateescape"))
             file.seek(0)
             run([*self._command(), "-"], file)
 
     def _command(self) -> list[str]:
-        is_own_crontab = self.user == own_name()
+        is_own_crontab = self.user == current_user_name()
         if not is_own_crontab and os.geteuid():
             raise CrontabError(f"the agent is neither root nor {self.user}: change that, or switch with --by-hand")
-        program = shutil.which("crontab") or shutil.which("crontab", path=PATH)
+        program = shutil.which("crontab") or shutil.which("crontab", path=CRON_PATH)
         if program is None:
             raise CrontabError(f"the program crontab, which changes {self}, is not installed")
         return [program] if is_own_crontab else [program, "-u", self.user]
 
 
 AnyCrontab = CrontabFile | UserCrontab
-Run = Callable[[Sequence[str], IO[bytes] | None], None]
+InstallCommandRunner = Callable[[Sequence[str], IO[bytes] | None], None]
 """Runs the command that puts a new crontab in place, with this standard input."""
 
 
@@ -153,24 +153,24 @@ def _read_text(path: Path) -> str:
         return read_bytes(file).decode(errors="surrogateescape")
 
 
-def under(root: Path, path: Path | str) -> Path:
+def path_under(root: Path, path: Path | str) -> Path:
     """Return where an absolute path is on the machine whose files are under `root`."""
     return root / str(path).lstrip("/")
 
 
 @contextmanager
-def locked(crontab: AnyCrontab) -> Generator[int, None, None]:
+def lock_crontab(crontab: AnyCrontab) -> Generator[int, None, None]:
     """Lock a crontab against other cutovers, and yield the lock's descriptor. Raises CrontabError and
     CrontabBusyError."""
     try:
-        lock = os.open(crontab.guard(), os.O_RDONLY)
+        lock = os.open(crontab.lock_path(), os.O_RDONLY)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield lock
         finally:
             os.close(lock)
     except BlockingIOError:
-        raise CrontabBusy(f"another process is changing {crontab}") from None
+        raise CrontabBusyError(f"another process is changing {crontab}") from None
     except OSError as error:
         raise CrontabError(f"cannot change {crontab}: {error.strerror}") from error
 
@@ -191,7 +191,7 @@ def replace_crontab(crontab: AnyCrontab, old: str, new: str, clock: Callable[[],
     def run(command: Sequence[str], stdin: IO[bytes] | None) -> None:
         arm_alarm = partial(arm, clock())
         if crontab.read() != old:
-            raise CrontabBusy(f"somebody else has just changed {crontab}")
+            raise CrontabBusyError(f"somebody else has just changed {crontab}")
         # The child inherits the lock, which therefore lasts until the write ends even if this process dies.
         process = subprocess.run(
             command, stdin=stdin, capture_output=True, preexec_fn=arm_alarm, pass_fds=[lock], check=False
@@ -199,7 +199,7 @@ def replace_crontab(crontab: AnyCrontab, old: str, new: str, clock: Callable[[],
         if process.returncode > 0 and crontab.read() == old:
             raise CrontabError(f"cannot change {crontab}: {' '.join(process.stderr.decode(errors='replace').split())}")
         if process.returncode:
-            raise CrontabBusy(f"changing {crontab} was interrupted")
+            raise CrontabBusyError(f"changing {crontab} was interrupted")
 
-    with locked(crontab) as lock:
+    with lock_crontab(crontab) as lock:
         crontab.write(new, run)

@@ -10,9 +10,9 @@ from functools import cache
 from itertools import product
 from typing import Any, Final, NamedTuple, cast
 
-from dkronpy.util.files.documents import parse, parse_one
+from dkronpy.util.files.documents import parse_documents, parse_single_document
 
-CAPABILITIES: Final = ("create", "read", "update", "delete", "list")
+KNOWN_CAPABILITIES: Final = ("create", "read", "update", "delete", "list")
 _EXAMPLE_POLICY: Final = '{"path": {"/v1/jobs": {"capabilities": ["read"]}}}'
 _CHOICE_PATTERN: Final = re.compile(r"\{([^{}]*)\}")
 _MAX_CHOICES: Final = 100
@@ -27,7 +27,7 @@ class PathRule(NamedTuple):
     capabilities: frozenset[str]
 
     def covers(self, path: str) -> bool:
-        return any(includes(pattern, path) for pattern in self.patterns)
+        return any(pattern_includes(pattern, path) for pattern in self.patterns)
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class AclPolicy:
     """A policy of Dkron Pro. `problem` is set if it is uncertain what the policy allows."""
 
     name: str
-    place: str
+    location: str
     rules: tuple[PathRule, ...]
     problem: str = ""
 
@@ -44,7 +44,7 @@ class AclPolicy:
         return any(capability in rule.capabilities and rule.covers(path) for rule in self.rules)
 
 
-def includes(pattern: str, other: str) -> bool:
+def pattern_includes(pattern: str, other: str) -> bool:
     """Whether `pattern` certainly matches every text that the pattern `other` matches. `other` must have no `**`."""
     return _compile_pattern(pattern).fullmatch(other) is not None
 
@@ -58,7 +58,7 @@ def _compile_pattern(pattern: str) -> re.Pattern[str]:
 def read_policies(text: str, source: str, name: str) -> list[AclPolicy]:
     """Read a file of rules, whose policy gets `name`, or answers to `GET /v1/acl/policies/NAME`. Raises ValueError."""
     try:
-        values = [item for value in parse(text) if value is not None for item in _as_list(value)]
+        values = [item for value in parse_documents(text) if value is not None for item in _as_list(value)]
         if not values:
             raise ValueError("is empty")
         return [_parse_policy(value, source, name) for value in values]
@@ -75,7 +75,7 @@ def _parse_policy(value: object, source: str, name: str) -> AclPolicy:
     if "rules" in wrapped and "path" not in wrapped:
         name, value = str(wrapped.get("name") or name), wrapped["rules"]
         try:
-            value = parse_one(value) if isinstance(value, str) else value
+            value = parse_single_document(value) if isinstance(value, str) else value
         except ValueError as error:
             raise ValueError(f"the rules of {name}: {error}") from None
     document = _as_mapping(value)
@@ -114,7 +114,7 @@ def _find_unknown_parts(document: Mapping[str, Any], rules: tuple[PathRule, ...]
     for rule in rules:
         extra = (key for key in document["path"][rule.path] if key != "capabilities")
         yield from (f"{rule.path} has the unknown field {key!r}, {fix}" for key in extra)
-        unknown = sorted(rule.capabilities.difference(CAPABILITIES))
+        unknown = sorted(rule.capabilities.difference(KNOWN_CAPABILITIES))
         yield from (f"{rule.path} has the unknown capability {name!r}, {fix}" for name in unknown)
         if not rule.capabilities:
             yield f"{rule.path} is a rule without capabilities, {fix}"

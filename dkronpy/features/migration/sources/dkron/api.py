@@ -7,21 +7,21 @@ from time import time_ns
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.client.values import NotFound, Refused, certificates
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import (
-    SWITCHED,
-    Dialect,
+    CUTOVER_METADATA_KEY,
+    DkronDialect,
     DumpError,
     Json,
-    dialect_of,
-    executions_in,
-    from_documents,
+    detect_dialect,
+    dump_from_documents,
+    parse_executions,
 )
-from dkronpy.features.migration.model.move import OUTPUT_TAIL
-from dkronpy.features.migration.sources.dkron.importer import is_ours
-from dkronpy.features.migration.sources.dkron.readers import WITHOUT_URL, connect, job_path
-from dkronpy.features.migration.sources.dkron.runs import PastRuns, past_runs, time_in
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS
+from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
+from dkronpy.features.migration.sources.dkron.readers import NO_URL_HINT, connect, job_path
+from dkronpy.features.migration.sources.dkron.runs import PastRuns, collect_runs, read_time_field
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -32,13 +32,13 @@ _TIMEOUT_SECONDS: Final = 5.0
 _MAX_EXECUTIONS: Final = 1000
 
 
-class OldCluster:
+class OldClusterClient:
     """A connection to the old cluster. Methods raise ClientError, or ValueError for an unexpected response."""
 
     def __init__(self, url: str, own_jobs: Sequence[Job]) -> None:
         """Connect to `url`. The `own_jobs` of this cluster serve to detect a URL that points back to it."""
         if not url:
-            raise DumpError(f"the job was not imported from a running Dkron, {WITHOUT_URL}")
+            raise DumpError(f"the job was not imported from a running Dkron, {NO_URL_HINT}")
         self._transport = connect(url, certificates(), _TIMEOUT_SECONDS)
         self._own_jobs = own_jobs
         self._headers: Mapping[str, str] = {}
@@ -48,18 +48,18 @@ class OldCluster:
         self._transport.close()
 
     @property
-    def second(self) -> TimeNs:
+    def response_time(self) -> TimeNs:
         """The time of the last response by the old cluster's clock, in whole seconds."""
         date = self._headers.get("Date")
         return (int(parsedate_to_datetime(date).timestamp()) if date else time_ns() // SECOND) * SECOND
 
-    def jobs(self) -> dict[str, Json]:
-        jobs = {str(job.get("name")): job for job in from_documents(self._get("/v1/jobs") or []).jobs}
+    def read_jobs(self) -> dict[str, Json]:
+        jobs = {str(job.get("name")): job for job in dump_from_documents(self._get("/v1/jobs") or []).jobs}
         if any(self._is_same(job, jobs[job.name]) for job in self._own_jobs if job.name in jobs):
             raise DumpError(f"{self.url} is this cluster itself: import the job from the URL of the old one")
         return jobs
 
-    def timezone(self) -> str:
+    def read_timezone(self) -> str:
         """Return the zone of jobs that have none. Only dkronpy says it."""
         match self._get("/v1/"):
             case {"agent": {"timezone": str(zone)}}:
@@ -70,62 +70,67 @@ class OldCluster:
     def read_clock(self) -> TimeNs:
         """Return the old cluster's current time, in whole seconds."""
         self._get("/v1/")
-        return self.second
+        return self.response_time
 
-    def job(self, name: str) -> Json:
-        return from_documents([self._get(job_path(name))]).jobs[0]
+    def read_job(self, name: str) -> Json:
+        return dump_from_documents([self._get(job_path(name))]).jobs[0]
 
-    def busy(self) -> set[str] | None:
+    def read_running_jobs(self) -> set[str] | None:
         """Return the jobs with runs in flight, or None if unknown. Dkron needs 2.1 for this, and all its servers up."""
         try:
-            return set(executions_in(self._get("/v1/busy")))
+            return set(parse_executions(self._get("/v1/busy")))
         except Refused:
             return None
 
-    def paused(self) -> bool:
+    def is_paused(self) -> bool:
         """Whether the cluster is paused. A paused dkronpy runs no jobs, and a paused Dkron accepts no job changes."""
         try:
             return bool(self._get("/v1/pause").get("paused"))
         except NotFound:  # before Dkron 4.0.9
             return False
 
-    def runs(self, job: Json, since: TimeNs, *, output: bool = False) -> PastRuns:
+    def read_runs(self, job: Json, since: TimeNs, *, output: bool = False) -> PastRuns:
         """Return a job's runs. Runs that were due before `since` may be left out."""
         # The limit is in bytes, and a character has up to four.
-        query = {"output_size_limit": str(4 * OUTPUT_TAIL if output else 0)}
-        if is_ours(job):
-            query |= {"since": rfc3339(max(since, 1)), "limit": str(_MAX_EXECUTIONS), "skipped": "true"}
+        query = {"output_size_limit": str(4 * OUTPUT_TAIL_CHARS if output else 0)}
+        if is_dkronpy_job(job):
+            query |= {"since": format_rfc3339(max(since, 1)), "limit": str(_MAX_EXECUTIONS), "skipped": "true"}
         name = job["name"]
-        executions = executions_in({name: self._get(f"{job_path(name)}/executions", **query)})[name]
-        more = bool(self._headers.get("X-Next-Cursor")) if is_ours(job) else None
-        return past_runs(executions, job, now=self.second, more=more)
+        executions = parse_executions({name: self._get(f"{job_path(name)}/executions", **query)})[name]
+        more = bool(self._headers.get("X-Next-Cursor")) if is_dkronpy_job(job) else None
+        return collect_runs(executions, job, now=self.response_time, more=more)
 
     def set_active(self, job: Json, *, active: bool) -> None:
         """Enable or disable a job that was just read. Unlike a toggle, this can be repeated."""
-        if is_ours(job):
+        if is_dkronpy_job(job):
             self._transport.request("PATCH", job_path(job["name"]), body={"disabled": not active})
             return
         changed = {**job, "disabled": not active}
-        if dialect_of(job) is not Dialect.V1:
+        if detect_dialect(job) is not DkronDialect.V1:
             # Dkron doesn't record when a job was changed, but a repeated cutover request must find that time.
-            changed["metadata"] = {**(job.get("metadata") or {}), SWITCHED: rfc3339(self.second)}
+            changed["metadata"] = {
+                **(job.get("metadata") or {}),
+                CUTOVER_METADATA_KEY: format_rfc3339(self.response_time),
+            }
         self._transport.request("POST", "/v1/jobs", body=changed)
 
-    def switched(self, job: Json) -> TimeNs:
+    def read_toggle_time(self, job: Json) -> TimeNs:
         """Return when a job was last enabled or disabled, or 0. For Dkron, `set_active` has stored that time."""
-        if not is_ours(job):
-            return time_in(job.get("metadata") or {}, SWITCHED)
-        return next((time_in(change, "at") for change in self._changes(job) if "disabled" in change["changes"]), 0)
+        if not is_dkronpy_job(job):
+            return read_time_field(job.get("metadata") or {}, CUTOVER_METADATA_KEY)
+        return next(
+            (read_time_field(change, "at") for change in self._changes(job) if "disabled" in change["changes"]), 0
+        )
 
     def _changes(self, job: Json) -> list[Json]:
         return self._get(f"{job_path(job['name'])}/changes")
 
     def _is_same(self, job: Job, old_job: Json) -> bool:
         """Whether a remote job is this cluster's own job."""
-        if not is_ours(old_job) or time_in(old_job, "created_at") != job.created:
+        if not is_dkronpy_job(old_job) or read_time_field(old_job, "created_at") != job.created:
             return False
         # A cluster that was restored from this one's backup has the same creation time, but not the later revisions.
-        return any(time_in(change, "at") == job.since for change in self._changes(old_job))
+        return any(read_time_field(change, "at") == job.since for change in self._changes(old_job))
 
     def _get(self, path: str, **query: str) -> Any:
         body, self._headers, _ = self._transport.request("GET", path, query=query)

@@ -8,14 +8,14 @@ from typing import Final, TypeVar
 
 from dkronpy.client.values import ClientError, Refused, Unreachable, Untrusted
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.importer.dump import executions_in, from_documents
-from dkronpy.features.migration.model.move import Observation, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
-from dkronpy.features.migration.sources.dkron.api import OldCluster
-from dkronpy.features.migration.sources.dkron.importer import is_ours
-from dkronpy.features.migration.sources.dkron.readers import json_in, token_advice
-from dkronpy.features.migration.sources.dkron.runs import past_runs, time_in
-from dkronpy.features.migration.sources.dkron.switch import DkronSwitch
+from dkronpy.features.migration.importer.dump import dump_from_documents, parse_executions
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation
+from dkronpy.features.migration.sources.contract import SchedulerDriver
+from dkronpy.features.migration.sources.dkron.api import OldClusterClient
+from dkronpy.features.migration.sources.dkron.cutover import DkronCutover
+from dkronpy.features.migration.sources.dkron.importer import is_dkronpy_job
+from dkronpy.features.migration.sources.dkron.readers import parse_json, token_advice
+from dkronpy.features.migration.sources.dkron.runs import collect_runs, read_time_field
 
 _STORE_LAG_NS: Final = 2 * SECOND
 """The old cluster stores a run within this time after its start."""
@@ -23,24 +23,26 @@ _MAX_START_DELAY_NS: Final = 60 * SECOND
 """How late dkronpy may start a run without recording it as waiting. This margin also covers the time that a user needs
 to save the executions of all jobs in a file."""
 
-_Result = TypeVar("_Result", Observation, Switched)
+_Result = TypeVar("_Result", Observation, CutoverResult)
 
 
-class DkronDriver(Driver):
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+class DkronDriver(SchedulerDriver):
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return _by_cluster(subjects, _observe, lambda name, reason, _: Observation(name, problem=reason))
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         try:
-            document = json_in(data)
+            document = parse_json(data)
             with_jobs = isinstance(document, dict) and document.keys() == {"jobs", "executions"}
-            saved = from_documents(document).executions if with_jobs else executions_in(document)
-            end = max((time_in(record, "started_at") for records in saved.values() for record in records), default=0)
+            saved = dump_from_documents(document).executions if with_jobs else parse_executions(document)
+            end = max(
+                (read_time_field(record, "started_at") for records in saved.values() for record in records), default=0
+            )
             observations: list[Observation] = []
             for subject in subjects:
                 if (name := subject.counterpart.name) in saved:
                     job = {"name": name, "executor": subject.job.executor, "processors": subject.job.processors}
-                    past = past_runs(saved[name], job, now=end)
+                    past = collect_runs(saved[name], job, now=end)
                     since = max(subject.since, past.since)
                     until = max(since, end - _MAX_START_DELAY_NS, *(each.run.started for each in past.runs))
                     observations.append(Observation(subject.job.name, since, until, past.between(since, until)))
@@ -49,25 +51,25 @@ class DkronDriver(Driver):
             raise ValueError(f"{error}. It should be {expected}") from error
         return observations
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        def on_failure(name: str, reason: str, permanent: bool) -> Switched:
-            return Switched(name, refused=reason) if permanent else Switched(name, waiting=reason)
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        def on_failure(name: str, reason: str, permanent: bool) -> CutoverResult:
+            return CutoverResult(name, refused=reason) if permanent else CutoverResult(name, waiting=reason)
 
         return _by_cluster(
-            subjects, lambda cluster, group: DkronSwitch(cluster, group, active=active).check(), on_failure
+            subjects, lambda cluster, group: DkronCutover(cluster, group, active=active).check(), on_failure
         )
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return _by_cluster(
             subjects,
-            lambda cluster, group: DkronSwitch(cluster, group, active=active).switch(),
-            lambda name, reason, _: Switched(name, waiting=reason),
+            lambda cluster, group: DkronCutover(cluster, group, active=active).apply(),
+            lambda name, reason, _: CutoverResult(name, waiting=reason),
         )
 
 
 def _by_cluster(
-    subjects: Sequence[Subject],
-    operation: Callable[[OldCluster, Sequence[Subject]], list[_Result]],
+    subjects: Sequence[MigratingJob],
+    operation: Callable[[OldClusterClient, Sequence[MigratingJob]], list[_Result]],
     on_failure: Callable[[str, str, bool], _Result],
 ) -> list[_Result]:
     """Call `operation` for each cluster. `on_failure` gets a job's name, the reason, and whether it is permanent."""
@@ -75,7 +77,7 @@ def _by_cluster(
     for url in dict.fromkeys(subject.counterpart.place for subject in subjects):
         group = [subject for subject in subjects if subject.counterpart.place == url]
         try:
-            with closing(OldCluster(url, [subject.job for subject in group])) as cluster:
+            with closing(OldClusterClient(url, [subject.job for subject in group])) as cluster:
                 results |= {result.job: result for result in operation(cluster, group)}
         except (ClientError, ValueError) as error:
             for subject in group:
@@ -96,26 +98,26 @@ def _explain_error(url: str, error: Exception) -> tuple[str, bool]:
             return str(error), True
 
 
-def _observe(cluster: OldCluster, subjects: Sequence[Subject]) -> list[Observation]:
+def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> list[Observation]:
     """Return an observation of each job. Executions are only read for the jobs that have run."""
-    zone = cluster.timezone()
-    until = cluster.second - _STORE_LAG_NS
+    zone = cluster.read_timezone()
+    until = cluster.response_time - _STORE_LAG_NS
     # The order matters: a run that ends between the requests shows in its job's last success or error.
-    busy, jobs = cluster.busy(), cluster.jobs()
+    busy, jobs = cluster.read_running_jobs(), cluster.read_jobs()
     observations: list[Observation] = []
     for subject in subjects:
         name, old_job = subject.job.name, jobs.get(subject.counterpart.name)
         if old_job is None:
             observations.append(Observation(name, subject.since, max(subject.since, until), absent=True))
             continue
-        since, end, runs = max(subject.since, time_in(old_job, "created_at")), until, ()
-        ended = max(time_in(old_job, "last_success"), time_in(old_job, "last_error"))
+        since, end, runs = max(subject.since, read_time_field(old_job, "created_at")), until, ()
+        ended = max(read_time_field(old_job, "last_success"), read_time_field(old_job, "last_error"))
         if busy is None or old_job["name"] in busy or old_job.get("running") or ended > since:
-            past = cluster.runs(old_job, since - _MAX_START_DELAY_NS, output=True)
+            past = cluster.read_runs(old_job, since - _MAX_START_DELAY_NS, output=True)
             since, end = max(since, past.since), min([until, *(group - 1 for group in past.waiting)])
             runs = past.between(since, end)
         # Dkron ignores the job's time zone for named schedules such as @daily.
-        named = not is_ours(old_job) and str(old_job.get("schedule")).startswith("@")
+        named = not is_dkronpy_job(old_job) and str(old_job.get("schedule")).startswith("@")
         timezone = "" if named else old_job.get("timezone") or zone
         observations.append(Observation(name, since, max(since, end), runs, timezone=timezone))
     return observations

@@ -12,40 +12,40 @@ from dataclasses import replace
 from typing import Any, Final, cast
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import name_for
-from dkronpy.core.model.nodes.member import selects_none
-from dkronpy.core.model.requests import ENDED, Counters, ExecutionSpec
+from dkronpy.core.model.names import to_job_name
+from dkronpy.core.model.nodes.member import has_zero_count
+from dkronpy.core.model.requests import IMPORTABLE_STATES, BackupCounters, ExecutionSpec
 from dkronpy.core.options import executors
 from dkronpy.core.options.option_texts import options_as_text
-from dkronpy.core.options.options import GO_TRUE
-from dkronpy.core.options.processors import check
-from dkronpy.core.planner.dkron_compat import lenient, lenient_schedule
-from dkronpy.core.values.document import written_fields
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.options.options import GO_TRUE_WORDS
+from dkronpy.core.options.processors import check_processors
+from dkronpy.core.planner.dkron_compat import amend_dkron_job, amend_schedule
+from dkronpy.core.values.document import writable_fields
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.dump import SWITCHED, Dialect, Dump, Json, dialect_of
-from dkronpy.features.migration.importer.mapped import JobDraft, Mapped, SourceFires
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
-from dkronpy.features.migration.sources.dkron.schedules import fires, translated
+from dkronpy.features.migration.importer.dump import CUTOVER_METADATA_KEY, DkronDialect, DkronDump, Json, detect_dialect
+from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, SourceFires
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.dkron.schedules import dkron_fires, translate_schedule
 
 # ---- Takes the jobs and executions of another dkronpy server as they are.
 
-_JOB_FIELDS: Final = (*(field.name for field in written_fields(Job)), *Counters.__struct_fields__)
+_JOB_FIELDS: Final = (*(field.name for field in writable_fields(Job)), *BackupCounters.__struct_fields__)
 _EXECUTION_FIELDS: Final = ExecutionSpec.__struct_fields__
 
 
-def is_ours(job: Json) -> bool:
+def is_dkronpy_job(job: Json) -> bool:
     """Whether a job's JSON comes from dkronpy rather than Dkron."""
     return "catchup" in job
 
 
-def taken_as_is(job: Json, executions: Iterable[Json]) -> Mapped:
+def copy_dkronpy_job(job: Json, executions: Iterable[Json]) -> ImportedJob:
     """Return a job with its executions that have ended."""
     name = str(job.get("name"))
-    ended = [run for run in executions if run.get("job_name") == name and run.get("state") in ENDED]
-    return Mapped(
+    ended = [run for run in executions if run.get("job_name") == name and run.get("state") in IMPORTABLE_STATES]
+    return ImportedJob(
         name,
         _pick_fields(_JOB_FIELDS, job),
         "dkronpy",
@@ -75,31 +75,31 @@ _CHANGE_KINDS: Final = {"tags": ChangeKind.COUNT, "processors": ChangeKind.PROCE
 """The kinds of the changes that `dkron_compat` makes, by field."""
 
 
-def mapped(dump: Dump, *, now: TimeNs) -> list[Mapped]:
+def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
     """Return every job with its executions."""
     names = frozenset(str(job.get("name")) for job in dump.jobs)
     original_names: dict[str, str] = {}
 
-    def convert(source: Json) -> Mapped:
+    def convert(source: Json) -> ImportedJob:
         original = str(source.get("name"))
-        if is_ours(source):
-            return taken_as_is(source, dump.executions.get(original, ()))
-        name, dialect = name_for(original), dialect_of(source)
+        if is_dkronpy_job(source):
+            return copy_dkronpy_job(source, dump.executions.get(original, ()))
+        name, dialect = to_job_name(original), detect_dialect(source)
         try:
             if (other := original_names.setdefault(name, original)) != original:
                 raise ValueError(
                     f"name: {original!r} and {other!r} would both be named {name!r} here: rename one of them"
                 )
             draft = _convert_job(source, dialect, names, now)
-            executions = executions_of(dump.executions.get(original, ()), original)
+            executions = convert_executions(dump.executions.get(original, ()), original)
             draft.document["status"] = _status(source, dialect, executions)
             if not draft.document.get("parent_job"):
                 draft.source_fires = _source_fires(source, draft.document, dialect)
-            return replace(draft.done(), executions=executions)
+            return replace(draft.build(), executions=executions)
         except ValueError as error:
-            return Mapped(name, {}, "Dkron", problem=str(error))
+            return ImportedJob(name, {}, "Dkron", problem=str(error))
 
-    def with_counterpart(source: Json) -> Mapped:
+    def with_counterpart(source: Json) -> ImportedJob:
         job = convert(source)
         if job.problem:
             return job
@@ -109,14 +109,14 @@ def mapped(dump: Dump, *, now: TimeNs) -> list[Mapped]:
     return [*map(with_counterpart, dump.jobs)]
 
 
-def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires:
+def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> SourceFires:
     """Return the job's fires by Dkron's rules."""
     schedule, timezone = source.get("schedule") or "", document.get("timezone") or ""
     starts, expires = (parse_rfc3339(text) if (text := document.get(key)) else 0 for key in ("starts_at", "expires_at"))
 
     def read(after: TimeNs, count: int) -> list[TimeNs]:
         try:
-            times = fires(
+            times = dkron_fires(
                 schedule,
                 timezone,
                 dialect,
@@ -132,34 +132,34 @@ def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires
     return read
 
 
-def _convert_job(source: Json, dialect: Dialect, names: frozenset[str], now: TimeNs) -> JobDraft:
+def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now: TimeNs) -> JobDraft:
     """Convert a job of Dkron. `names` are those of all its jobs. Raises ValueError, which names the field."""
     original = _get_text(source, "name")
-    name = name_for(original)
+    name = to_job_name(original)
     document: Json = {"name": name} | {key: source[key] for key in _COPIED_FIELDS if source.get(key) is not None}
-    draft = JobDraft(name_for(str(source.get("name"))), "Dkron", "", document=document)
-    if SWITCHED in (metadata := _as_mapping(source.get("metadata"), "metadata")):
-        document["metadata"] = {key: value for key, value in metadata.items() if key != SWITCHED}
+    draft = JobDraft(to_job_name(str(source.get("name"))), "Dkron", "", document=document)
+    if CUTOVER_METADATA_KEY in (metadata := _as_mapping(source.get("metadata"), "metadata")):
+        document["metadata"] = {key: value for key, value in metadata.items() if key != CUTOVER_METADATA_KEY}
     if name != original:
         document["displayname"] = document.get("displayname") or original
         document["hash_id"] = original
         text = f"{original!r} is not a valid name here: the job is named {name!r} and displayed as before"
-        draft.note(ChangeKind.NAME, text)
+        draft.add_change(ChangeKind.NAME, text)
     parent = _get_text(source, "parent_job")
     draft.schedule = schedule = _get_text(source, "schedule")
     if parent in names:
-        document["parent_job"] = name_for(parent)
+        document["parent_job"] = to_job_name(parent)
     elif parent:
         document["schedule"] = "@manually"
         text = f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually"
-        draft.note(ChangeKind.PARENT, text)
+        draft.add_change(ChangeKind.PARENT, text)
     else:
         try:
             timezone = _get_text(source, "timezone")
-            document["schedule"], changes = translated(schedule, timezone, dialect, job=original, now=now)
+            document["schedule"], changes = translate_schedule(schedule, timezone, dialect, job=original, now=now)
             draft.changes += changes
         except ValueError as error:
-            if lenient_schedule(schedule, original) is None:
+            if amend_schedule(schedule, original) is None:
                 raise ValueError(f"schedule: {error}") from error
             document["schedule"] = schedule  # `dkron_compat` rewrites it below
     if source.get("executor_config") is not None:
@@ -171,34 +171,36 @@ def _convert_job(source: Json, dialect: Dialect, names: frozenset[str], now: Tim
         }
         for processor, config in _as_mapping(source.get("processors"), "processors").items()
     }
-    draft.document, notes = lenient(document, stored=True)
+    draft.document, notes = amend_dkron_job(document, stored=True)
     for field, note in (*notes, *_predict_failures(draft.document)):
-        draft.note(_CHANGE_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
-    for field, problem in check(draft.document["processors"]):
-        draft.note(ChangeKind.PROCESSOR, f"{field}: {problem}")
+        draft.add_change(_CHANGE_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
+    for field, problem in check_processors(draft.document["processors"]):
+        draft.add_change(ChangeKind.PROCESSOR, f"{field}: {problem}")
     if source.get("executor") == "http" and not _get_texts(source, "executor_config").get("expectCode"):
-        draft.note(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
+        draft.add_change(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
     return draft
 
 
 def _convert_config(draft: JobDraft, config: Mapping[str, str]) -> dict[str, str]:
     """Return the executor's options without the flags that were off in Dkron but would be on here, such as `yes`."""
-    off = [key for key in _PERMISSIVE_FLAGS if as_switch(config.get(key)) is True and config[key] not in GO_TRUE]
+    off = [key for key in _PERMISSIVE_FLAGS if as_bool(config.get(key)) is True and config[key] not in GO_TRUE_WORDS]
     for key in off:
-        draft.note(ChangeKind.MEANING, f"executor_config.{key}: Dkron read {config[key]!r} as false, so it is left out")
+        draft.add_change(
+            ChangeKind.MEANING, f"executor_config.{key}: Dkron read {config[key]!r} as false, so it is left out"
+        )
     return {key: value for key, value in config.items() if key not in off}
 
 
 def _predict_failures(document: Json) -> list[tuple[str, str]]:
     """Return why every run of the job will fail, as (field, message). Only built-in executors are checked."""
     executor = _get_text(document, "executor")
-    if executor and executor not in executors.BUILT_IN:
+    if executor and executor not in executors.BUILT_IN_EXECUTORS:
         return []
     readable = cast("Json", options_as_text(document)[0])
-    return [*executors.failures(executor, readable.get("executor_config", {}))]
+    return [*executors.config_warnings(executor, readable.get("executor_config", {}))]
 
 
-def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: Dialect) -> dict[str, str]:
+def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: DkronDialect) -> dict[str, str]:
     """Return tags that select the same nodes as in Dkron. A value can end with a count of nodes, as in `web:2`."""
     converted: dict[str, str] = {}
     counted = 0
@@ -207,28 +209,30 @@ def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: Dialect) ->
         converted[key] = value
         if len(rest) == 1 and rest[0].isascii() and rest[0].isdigit() and int(rest[0]):
             counted += 1
-        elif len(rest) == 1 and dialect is Dialect.V1 and rest[0] in ("", "0"):
+        elif len(rest) == 1 and dialect is DkronDialect.V1 and rest[0] in ("", "0"):
             converted[key] = text
-            draft.note(ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}")
-        elif len(rest) > 1 and dialect is Dialect.V4:  # `a:b:2` is valid here, so `dkron_compat` would keep it
+            draft.add_change(
+                ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
+            )
+        elif len(rest) > 1 and dialect is DkronDialect.V4:  # `a:b:2` is valid here, so `dkron_compat` would keep it
             converted[key] = text
             note = f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
-            draft.note(ChangeKind.COUNT, note)
-        elif rest and dialect is Dialect.V4:  # `dkron_compat` rewrites invalid counts
-            if selects_none(value):
-                draft.note(ChangeKind.COUNT, f"tag {key}: {value!r} selects no node, as in Dkron")
+            draft.add_change(ChangeKind.COUNT, note)
+        elif rest and dialect is DkronDialect.V4:  # `dkron_compat` rewrites invalid counts
+            if has_zero_count(value):
+                draft.add_change(ChangeKind.COUNT, f"tag {key}: {value!r} selects no node, as in Dkron")
         elif rest:
             raise ValueError(f"tags.{key}: {value!r} has an invalid count: write a number from 1")
-        elif dialect is Dialect.V1 and _REGEX_CHAR_PATTERN.search(value):
+        elif dialect is DkronDialect.V1 and _REGEX_CHAR_PATTERN.search(value):
             text = f"tag {key}: {value!r} was a regular expression; here it only matches nodes with exactly this value"
-            draft.note(ChangeKind.PATTERN, text)
-    if counted > 1 and dialect is Dialect.V1:
+            draft.add_change(ChangeKind.PATTERN, text)
+    if counted > 1 and dialect is DkronDialect.V1:
         text = "several tags have counts: Dkron applied them to one list of nodes, but here the smallest one applies"
-        draft.note(ChangeKind.COUNT, text)
+        draft.add_change(ChangeKind.COUNT, text)
     return converted
 
 
-def executions_of(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
+def convert_executions(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
     """Return the job's executions. If two have the same group, attempt and node, keep the one that ended last. Dkron's
     list also has executions of jobs whose names only begin with this job's name: skip those."""
     converted: dict[tuple[Any, ...], Json] = {}
@@ -265,11 +269,11 @@ def _get_time(source: Json, key: str) -> TimeNs:
     return parse_rfc3339(_get_text(source, key)) if source.get(key) else 0
 
 
-def _status(source: Json, dialect: Dialect, executions: Sequence[Json]) -> str:
+def _status(source: Json, dialect: DkronDialect, executions: Sequence[Json]) -> str:
     """Return how the newest run ended, by Dkron's rule, in which each attempt counts. Dkron before 2.0 did not store
     this, so derive it."""
     finished = [execution for execution in executions if _end_time(execution)]
-    if dialect is Dialect.V4 or not finished:
+    if dialect is DkronDialect.V4 or not finished:
         status = _get_text(source, "status")
         triggered = source.get("success_count") or source.get("error_count")
         return status if status in _FINAL_STATUSES and triggered else ""

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.core.model.runs.execution import State, Trigger
-from dkronpy.core.options.options import GO_TRUE
+from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import HOUR, TimeNs
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun
-from dkronpy.features.migration.sources.dkron.importer import executions_of
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, OldRun
+from dkronpy.features.migration.sources.dkron.importer import convert_executions
 
 _MAX_LISTED_EXECUTIONS: Final = 100
 """How many executions of a job Dkron keeps, and dkronpy lists unless it is asked for more."""
@@ -30,7 +30,7 @@ _OUTPUT_REPLACING_PROCESSORS: Final = ("log", "files", "syslog", "fluent")
 """Dkron's processors that replace the output, unless they `forward` it."""
 
 
-def time_in(record: Json, key: str) -> TimeNs:
+def read_time_field(record: Json, key: str) -> TimeNs:
     """Return a time of a job or an execution; 0 if it has none. Raises ValueError."""
     return parse_rfc3339(str(text)) if (text := record.get(key)) else 0
 
@@ -55,7 +55,7 @@ class PastRuns:
     """The groups of the runs that are still to start."""
 
     @property
-    def newest(self) -> TimeNs:
+    def newest_group(self) -> TimeNs:
         """The newest group; 0 if there is none."""
         return self.runs[-1].group if self.runs else 0
 
@@ -65,11 +65,11 @@ class PastRuns:
         return tuple(sorted(runs, key=lambda run: run.started))
 
 
-def past_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool | None = None) -> PastRuns:
+def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool | None = None) -> PastRuns:
     """Return the runs among a job's executions. `job` needs only its name; `more` is whether there are older
     executions, if that is known. Raises ValueError."""
     is_dkronpy = any("state" in execution for execution in executions)
-    records = executions if is_dkronpy else executions_of(executions, job["name"])
+    records = executions if is_dkronpy else convert_executions(executions, job["name"])
     if not all(isinstance(record.get("group"), int) for record in records):
         raise ValueError(f"an execution of {job['name']!r} has no group")
     records = sorted(records, key=lambda record: (record["group"], record.get("attempt") or 0))
@@ -77,7 +77,7 @@ def past_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool 
     if records and (len(executions) >= _MAX_LISTED_EXECUTIONS if more is None else more):
         # The list is truncated, so its oldest run may lack executions.
         oldest = [record for record in records if record["group"] == records[0]["group"]]
-        since = max(records[0]["group"], *(time_in(record, "started_at") for record in oldest))
+        since = max(records[0]["group"], *(read_time_field(record, "started_at") for record in oldest))
     attempts: dict[tuple[int, str], list[Json]] = {}
     for record in records:
         if record.get("trigger", Trigger.SCHEDULE) in (Trigger.SCHEDULE, Trigger.PARENT):
@@ -86,9 +86,9 @@ def past_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool 
     waiting: list[int] = []
     for (group, node), run_attempts in attempts.items():
         first, last = run_attempts[0], run_attempts[-1]
-        started, finished = time_in(first, "started_at"), time_in(last, "finished_at")
+        started, finished = read_time_field(first, "started_at"), read_time_field(last, "finished_at")
         if is_dkronpy:
-            running, result = not State(last["state"]).final, (last.get("exit_code"), last.get("output"))
+            running, result = not State(last["state"]).is_final, (last.get("exit_code"), last.get("output"))
         else:
             running = not finished and (group == records[-1]["group"] or now - group < _ORPHAN_AGE_NS)
             result = _parse_result(last, job)
@@ -100,11 +100,11 @@ def past_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool 
         run = OldRun(
             started,
             node,
-            fire=(time_in(first, "fire_time") or None) if first.get("trigger") == Trigger.SCHEDULE else None,
+            fire=(read_time_field(first, "fire_time") or None) if first.get("trigger") == Trigger.SCHEDULE else None,
             finished=finished or None,
             success=bool(last.get("success")) if finished else None,
             exit_code=exit_code,
-            output=None if output is None else str(output)[-OUTPUT_TAIL:],
+            output=None if output is None else str(output)[-OUTPUT_TAIL_CHARS:],
             running=running,
         )
         runs.append(NodeRun(group, len(run_attempts), run))
@@ -116,7 +116,7 @@ def _parse_result(execution: Json, job: Json) -> tuple[int | None, str | None]:
     exit_code = 0 if execution["success"] and job.get("executor") == "shell" else None
     processors = job.get("processors") or {}
     settings = (processors[name] or {} for name in _OUTPUT_REPLACING_PROCESSORS if name in processors)
-    if any(str(setting.get("forward")) not in GO_TRUE for setting in settings):
+    if any(str(setting.get("forward")) not in GO_TRUE_WORDS for setting in settings):
         return exit_code, None
     if "output" in execution:
         output = str(execution["output"] or "")

@@ -9,22 +9,22 @@ from itertools import islice, product
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from dkronpy.core.model.job import Hash
+from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, WEEKDAY, Field
-from dkronpy.core.schedule.hashing import resolve
+from dkronpy.core.schedule.cron import CRON_FIELDS, DAY_OF_MONTH_FIELD, WEEKDAY_FIELD, CronField
+from dkronpy.core.schedule.hashing import resolve_hashed_fields
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration, parse_duration
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
-from dkronpy.features.migration.importer.dump import Dialect
-from dkronpy.features.migration.sources.cron.times import Values, matches_day
+from dkronpy.features.migration.importer.dump import DkronDialect
+from dkronpy.features.migration.sources.cron.times import CrontabField, matches_day
 
 # ---- Computes when Dkron would fire, for comparison with this server.
 #
 # This follows robfig/cron as Dkron uses it: seconds come first, and a missing sixth field means every day of the week.
 # When clocks change, skipped times do not fire and repeated times fire twice.
 
-NAMED: Final = {
+NAMED_SCHEDULES: Final = {
     "@yearly": "0 0 0 1 1 *",
     "@annually": "0 0 0 1 1 *",
     "@monthly": "0 0 0 1 * *",
@@ -38,17 +38,17 @@ _MAX_SEARCH_DAYS: Final = 5 * 366
 _ITEM_PATTERN: Final = re.compile(r"(\*|\?|\w+)(?:-(\w+))?(?:/(\d+))?", re.ASCII)
 
 
-def texts_of(schedule: str, dialect: Dialect, job: str) -> list[str]:
+def split_fields(schedule: str, dialect: DkronDialect, job: str) -> list[str]:
     """Return the six fields of a schedule that does not begin with @. Raises ValueError."""
     texts = schedule.split()
-    if len(texts) == 5 and dialect is Dialect.V1:
+    if len(texts) == 5 and dialect is DkronDialect.V1:
         texts.append("*")
     if len(texts) != 6:
         raise ValueError(f"Dkron {dialect} rejects a schedule with {len(texts)} fields")
-    return [*resolve(texts, job, Hash.INDEPENDENT)] if dialect is Dialect.V4 else texts
+    return [*resolve_hashed_fields(texts, job, HashMethod.INDEPENDENT)] if dialect is DkronDialect.V4 else texts
 
 
-def values_of(text: str, field: Field, dialect: Dialect) -> Values:
+def parse_field(text: str, field: CronField, dialect: DkronDialect) -> CrontabField:
     """Return a field's values. Raises ValueError."""
     numbers: set[int] = set()
     star = False
@@ -61,20 +61,20 @@ def values_of(text: str, field: Field, dialect: Dialect) -> Values:
         step = int(step_text or 1)
         if first in ("*", "?"):
             low, top = field.low, high
-            star = star or dialect is Dialect.V1 or step == 1
+            star = star or dialect is DkronDialect.V1 or step == 1
         else:
             low = _parse_number(first, field)
             top = high if step_text and not last else _parse_number(last or first, field)
         if not field.low <= low <= top <= high or not step:
             raise ValueError(f"{item!r} is not a valid {field.name}")
         numbers.update(range(low, top + 1, step))
-    return Values(frozenset(numbers), star)
+    return CrontabField(frozenset(numbers), star)
 
 
-def fires(
+def dkron_fires(
     schedule: str,
     timezone: str,
-    dialect: Dialect,
+    dialect: DkronDialect,
     *,
     job: str,
     after: TimeNs,
@@ -85,17 +85,17 @@ def fires(
     the machine's. `next_fire` is the next fire that it reported; @every counts from there.
 
     Raises ValueError for a schedule that Dkron rejects."""
-    if dialect is Dialect.V4 and (prefix := _ZONE_PREFIX_PATTERN.match(schedule)):
+    if dialect is DkronDialect.V4 and (prefix := _ZONE_PREFIX_PATTERN.match(schedule)):
         schedule, timezone = schedule[prefix.end() :], prefix[1]
     zone = _load_zone(timezone or local_zone())
     if not schedule.startswith("@"):
-        texts = texts_of(schedule, dialect, job)
+        texts = split_fields(schedule, dialect, job)
         return list(islice(_iterate_fires(texts, dialect, zone, after), count))
     name, _, rest = schedule.partition(" ")
-    if name in NAMED:
+    if name in NAMED_SCHEDULES:
         # Dkron 2 and later prefix the schedule with the zone, which has no effect on names.
-        named_zone = _load_zone(local_zone()) if dialect is Dialect.V4 else zone
-        return list(islice(_iterate_fires(NAMED[name].split(), dialect, named_zone, after), count))
+        named_zone = _load_zone(local_zone()) if dialect is DkronDialect.V4 else zone
+        return list(islice(_iterate_fires(NAMED_SCHEDULES[name].split(), dialect, named_zone, after), count))
     match name:
         case "@every":
             step = max(parse_duration(rest) // SECOND, 1) * SECOND
@@ -117,16 +117,16 @@ def _load_zone(name: str) -> ZoneInfo:
         raise ValueError(f"there is no time zone {name[:64]!r}") from error
 
 
-def _parse_number(text: str, field: Field) -> int:
+def _parse_number(text: str, field: CronField) -> int:
     names = field.names.split()
     if text in names:
         return names.index(text) + field.low
     return int(text)
 
 
-def _iterate_fires(texts: list[str], dialect: Dialect, zone: ZoneInfo, after: TimeNs) -> Iterator[TimeNs]:
+def _iterate_fires(texts: list[str], dialect: DkronDialect, zone: ZoneInfo, after: TimeNs) -> Iterator[TimeNs]:
     seconds, minutes, hours, days, months, weekdays = (
-        values_of(text, field, dialect) for text, field in zip(texts, FIELDS, strict=True)
+        parse_field(text, field, dialect) for text, field in zip(texts, CRON_FIELDS, strict=True)
     )
     clock = [sorted(field.numbers) for field in (hours, minutes, seconds)]
     start = datetime.fromtimestamp(after // SECOND, zone).date()
@@ -159,12 +159,12 @@ _WILDCARD_CHARS: Final = ("*", "?")
 _ZONE_PREFIX_PATTERN: Final = re.compile(r"(?:CRON_)?TZ=(\S+)\s+")
 
 
-def translated(
-    schedule: str, timezone: str, dialect: Dialect, *, job: str, now: TimeNs
+def translate_schedule(
+    schedule: str, timezone: str, dialect: DkronDialect, *, job: str, now: TimeNs
 ) -> tuple[str, list[ImportChange]]:
     """Return the translated schedule and its changes. `job` is the name in Dkron. Raises ValueError for a schedule that
     Dkron itself rejects."""
-    prefix = match[0] if dialect is Dialect.V4 and (match := _ZONE_PREFIX_PATTERN.match(schedule)) else ""
+    prefix = match[0] if dialect is DkronDialect.V4 and (match := _ZONE_PREFIX_PATTERN.match(schedule)) else ""
     text, changes = schedule[len(prefix) :].strip(), list[ImportChange]()
     if not text.startswith("@"):
         if not timezone and not prefix:
@@ -172,8 +172,8 @@ def translated(
         fields = _translate_fields(text, dialect, job, changes)
         return prefix + fields, changes
     name, _, rest = text.partition(" ")
-    if name in NAMED:
-        if dialect is Dialect.V4 and timezone:
+    if name in NAMED_SCHEDULES:
+        if dialect is DkronDialect.V4 and timezone:
             note = f"{name} used the time zone of Dkron's server; here it uses {timezone}"
             changes.append(ImportChange(ChangeKind.NAMED_ZONE, note))
         elif not timezone:
@@ -196,21 +196,21 @@ def _zone_change() -> ImportChange:
     return ImportChange(ChangeKind.ZONE, note)
 
 
-def _translate_fields(text: str, dialect: Dialect, job: str, changes: list[ImportChange]) -> str:
-    resolved = texts_of(text, dialect, job)
+def _translate_fields(text: str, dialect: DkronDialect, job: str, changes: list[ImportChange]) -> str:
+    resolved = split_fields(text, dialect, job)
     original = text.split()
     if len(original) == 5:
         original.append("*")
         note = f"{text!r} begins with seconds, so it gets six fields; here, five fields begin with minutes"
         changes.append(ImportChange(ChangeKind.FIVE_FIELDS, note))
-    parsed = [values_of(old, field, dialect) for old, field in zip(resolved, FIELDS, strict=True)]
+    parsed = [parse_field(old, field, dialect) for old, field in zip(resolved, CRON_FIELDS, strict=True)]
     # Dkron's `~` stands for a value derived from the job's name, and works the same way here.
     rewritten = [
         old if "~" in old or values.is_meant_by(old, field) else values.as_list()
-        for old, field, values in zip(original, FIELDS, parsed, strict=True)
+        for old, field, values in zip(original, CRON_FIELDS, parsed, strict=True)
     ]
     _fix_days(rewritten, original, parsed)
-    for old, new, field in zip(original, rewritten, FIELDS, strict=True):
+    for old, new, field in zip(original, rewritten, CRON_FIELDS, strict=True):
         if old != new:
             changes.append(
                 ImportChange(ChangeKind.FIELDS, f"{field.name} {old!r} becomes {new!r}, which means the same")
@@ -218,11 +218,11 @@ def _translate_fields(text: str, dialect: Dialect, job: str, changes: list[Impor
     return " ".join(rewritten)
 
 
-def _fix_days(rewritten: list[str], original: list[str], parsed: list[Values]) -> None:
+def _fix_days(rewritten: list[str], original: list[str], parsed: list[CrontabField]) -> None:
     """Rewrite the day of the month and the weekday so that they combine as in Dkron. A day must match both fields if
     one has a star, else either. dkronpy counts a leading star, Dkron 1 any star, and later versions a star without a
     step."""
-    indexes = (FIELDS.index(DAY_OF_MONTH), FIELDS.index(WEEKDAY))
+    indexes = (CRON_FIELDS.index(DAY_OF_MONTH_FIELD), CRON_FIELDS.index(WEEKDAY_FIELD))
     needs_both = any(parsed[index].star for index in indexes)
     if needs_both == any(rewritten[index][:1] in _WILDCARD_CHARS for index in indexes):
         return

@@ -17,39 +17,39 @@ import msgspec
 
 from dkronpy.client.transport import Transport
 from dkronpy.client.values import NotFound, Refused
-from dkronpy.features.migration.importer.dump import Dump, DumpError, from_pairs
+from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_pairs
 from dkronpy.storage.store.contract import StoreAccess
 from dkronpy.util.net.hosts import split_host_port
 
-TIMEOUT: Final = 30.0
+READ_TIMEOUT_SECONDS: Final = 30.0
 _CONNECT_TIMEOUT_SECONDS: Final = 10.0
 _KEYS_PER_REQUEST: Final = 500
 _CREDENTIALS_HINT: Final = "check --username and DKRON_BACKEND_PASSWORD"
-Pairs = Iterable[tuple[str, bytes]]
+KeyValuePairs = Iterable[tuple[str, bytes]]
 
 
-class Access(NamedTuple):
+class DkronStoreAccess(NamedTuple):
     """The settings for reaching Dkron's store. `endpoints` are usually HOST:PORT."""
 
-    machines: tuple[str, ...]
+    endpoints: tuple[str, ...]
     user: str
     password: str
     keyspace: str
 
 
-def read_store(name: str, access: Access) -> Dump:
+def read_store(name: str, access: DkronStoreAccess) -> DkronDump:
     """Read Dkron's records from a store. `name` is one of `STORE_READERS`. Raises DumpError and ClientError."""
-    kind = KINDS[name]
-    if len(access.machines) > 1 and not kind.several:
+    kind = STORE_READERS[name]
+    if len(access.endpoints) > 1 and not kind.several:
         raise DumpError(f"{name}: name only one machine, the one that Dkron used")
     failures = tuple(getattr(_import_optional(name, module), error) for module, error in kind.errors)
     expected: tuple[type[Exception], ...] = (*failures, msgspec.MsgspecError, ValueError)
     try:
-        return from_pairs(kind.read(access), access.keyspace)
+        return dump_from_pairs(kind.read(access), access.keyspace)
     except DumpError:
         raise
     except expected as error:
-        place = f"{access.keyspace!r} in {name} at {', '.join(access.machines)}"
+        place = f"{access.keyspace!r} in {name} at {', '.join(access.endpoints)}"
         hint = f" ({_CREDENTIALS_HINT})" if isinstance(error, failures) else ""
         raise DumpError(f"can't read {place}: {error}{hint}") from error
 
@@ -62,12 +62,14 @@ def _import_optional(kind: str, module: str) -> Any:
         raise DumpError(f"{kind} needs a missing package ({error}): pip install 'dkronpy[{kind}]'") from error
 
 
-def _read_etcd(access: Access) -> Pairs:
+def _read_etcd(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from etcd 3, which holds plain values."""
     store_class = _import_optional("etcd", "dkronpy.storage.store.etcd.store").EtcdStore
 
     async def read() -> list[tuple[str, bytes]]:
-        store = store_class(StoreAccess(access.machines, user=access.user, password=access.password, timeout=TIMEOUT))
+        store = store_class(
+            StoreAccess(access.endpoints, user=access.user, password=access.password, timeout=READ_TIMEOUT_SECONDS)
+        )
         await store.open()
         try:
             pairs: list[tuple[str, bytes]] = []
@@ -83,7 +85,7 @@ def _read_etcd(access: Access) -> Pairs:
     return asyncio.run(read())
 
 
-def _read_etcd2(access: Access) -> Pairs:
+def _read_etcd2(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from etcd 2, or etcd 3 with --enable-v2, which holds plain values in nested directories."""
     if access.password and not access.user:
         raise DumpError("etcd2: DKRON_BACKEND_PASSWORD needs a user: add --username")
@@ -98,7 +100,7 @@ def _read_etcd2(access: Access) -> Pairs:
             yield node["key"], node["value"].encode()
 
 
-def _read_consul(access: Access) -> Pairs:
+def _read_consul(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from Consul, whose API encodes values in base64. The password serves as its token."""
     if access.user:
         raise DumpError(
@@ -110,10 +112,10 @@ def _read_consul(access: Access) -> Pairs:
         yield entry["Key"], base64.b64decode(entry["Value"] or "")
 
 
-def _http_get(access: Access, path: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Any:
+def _http_get(access: DkronStoreAccess, path: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Any:
     """Send a GET request to the first endpoint, and return the decoded response."""
-    endpoint = access.machines[0]
-    transport = Transport(endpoint if "://" in endpoint else f"http://{endpoint}", "", TIMEOUT)
+    endpoint = access.endpoints[0]
+    transport = Transport(endpoint if "://" in endpoint else f"http://{endpoint}", "", READ_TIMEOUT_SECONDS)
     try:
         return transport.request("GET", path, query=query, headers=headers)[0]
     except NotFound as error:
@@ -135,10 +137,10 @@ class _RedisValue(msgspec.Struct):
     Value: bytes | None = None
 
 
-def _read_redis(access: Access) -> Pairs:
+def _read_redis(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from Redis, where each value is JSON with the content in base64."""
     try:
-        host, port = split_host_port(access.machines[0], 6379)
+        host, port = split_host_port(access.endpoints[0], 6379)
     except ValueError as error:
         raise DumpError(f"redis: {error}") from None
     client = _import_optional("redis", "redis").Redis(
@@ -146,7 +148,7 @@ def _read_redis(access: Access) -> Pairs:
         port,
         username=access.user or None,
         password=access.password or None,
-        socket_timeout=TIMEOUT,
+        socket_timeout=READ_TIMEOUT_SECONDS,
         socket_connect_timeout=_CONNECT_TIMEOUT_SECONDS,
     )
     pattern = re.sub(r"([*?\[\]\\])", r"\\\1", access.keyspace) + "/*"
@@ -161,12 +163,12 @@ def _read_redis(access: Access) -> Pairs:
         client.close()
 
 
-def _read_zookeeper(access: Access) -> Pairs:
+def _read_zookeeper(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from ZooKeeper, which has a node for each part of a key."""
     missing = _import_optional("zookeeper", "kazoo.exceptions").NoNodeError
     client = _import_optional("zookeeper", "kazoo.client").KazooClient(
-        ",".join(access.machines),
-        timeout=TIMEOUT,
+        ",".join(access.endpoints),
+        timeout=READ_TIMEOUT_SECONDS,
         read_only=True,
         auth_data=[("digest", f"{access.user}:{access.password}")] if access.user else None,
     )
@@ -186,9 +188,9 @@ def _read_zookeeper(access: Access) -> Pairs:
         client.close()
 
 
-def _read_dynamodb(access: Access) -> Pairs:
+def _read_dynamodb(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from the DynamoDB table that is named like the keyspace. The endpoint is a URL or a region."""
-    endpoint = access.machines[0]
+    endpoint = access.endpoints[0]
     is_url = ":" in endpoint
     url = endpoint if "://" in endpoint else f"http://{endpoint}"
     session = _import_optional("dynamodb", "botocore.session").get_session()
@@ -199,7 +201,9 @@ def _read_dynamodb(access: Access) -> Pairs:
         aws_access_key_id=access.user or None,
         aws_secret_access_key=access.password or None,
         config=_import_optional("dynamodb", "botocore.config").Config(
-            connect_timeout=_CONNECT_TIMEOUT_SECONDS, read_timeout=TIMEOUT, retries={"total_max_attempts": 3}
+            connect_timeout=_CONNECT_TIMEOUT_SECONDS,
+            read_timeout=READ_TIMEOUT_SECONDS,
+            retries={"total_max_attempts": 3},
         ),
     )
     try:
@@ -217,12 +221,12 @@ def _read_dynamodb(access: Access) -> Pairs:
 class _DkronStoreReader(NamedTuple):
     """The reader for a kind of store, its library's errors (module, name), and whether it takes several endpoints."""
 
-    read: Callable[[Access], Pairs]
+    read: Callable[[DkronStoreAccess], KeyValuePairs]
     errors: tuple[tuple[str, str], ...] = ()
     several: bool = False
 
 
-KINDS: Final = {
+STORE_READERS: Final = {
     "etcd": _DkronStoreReader(_read_etcd, (("dkronpy.storage.store.contract", "StoreError"),), several=True),
     "etcd2": _DkronStoreReader(_read_etcd2),
     "consul": _DkronStoreReader(_read_consul),

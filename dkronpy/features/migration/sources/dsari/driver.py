@@ -17,14 +17,20 @@ from msgspec.structs import replace
 
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.dsari.config import parse
-from dkronpy.features.dsari.config_files import read
-from dkronpy.features.dsari.values import InvalidConfig
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, Observation, OldRun, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
-from dkronpy.features.migration.sources.dsari.importer import find_place
-from dkronpy.features.migration.sources.dsari.runs import COLUMNS, DsariRun, Runs, read_rows
-from dkronpy.features.migration.sources.dsari.transfer import OutputError, output_tail
+from dkronpy.features.dsari.config import parse_config
+from dkronpy.features.dsari.config_files import read_config_files
+from dkronpy.features.dsari.values import DsariConfigError
+from dkronpy.features.migration.model.migration import (
+    OUTPUT_TAIL_CHARS,
+    CutoverResult,
+    MigratingJob,
+    Observation,
+    OldRun,
+)
+from dkronpy.features.migration.sources.contract import SchedulerDriver
+from dkronpy.features.migration.sources.dsari.importer import find_data_location
+from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRun, DsariRunIndex, read_rows
+from dkronpy.features.migration.sources.dsari.transfer import DsariOutputError, output_tail
 
 _STORE_LAG_NS: Final = 10 * SECOND
 """How long dsari may take to record that a run has started."""
@@ -33,15 +39,15 @@ _IN_FLIGHT_EXIT_CODE: Final = -1
 _SQLITE_MAGIC: Final = b"SQLite format 3\0"
 
 
-class DsariDriver(Driver):
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        directories: defaultdict[str, list[Subject]] = defaultdict(list)
+class DsariDriver(SchedulerDriver):
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
+        directories: defaultdict[str, list[MigratingJob]] = defaultdict(list)
         for subject in subjects:
             directories[subject.counterpart.place].append(subject)
         by_job = {each.job: each for location, group in directories.items() for each in _observe(Path(location), group)}
         return [by_job[subject.job.name] for subject in subjects]
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         fix = "name a copy of dsari.sqlite3 from dsari's data directory"
         if not data.startswith(_SQLITE_MAGIC):
             raise ValueError(f"it is not a database of SQLite: {fix}")
@@ -54,17 +60,19 @@ class DsariDriver(Driver):
                 raise ValueError(f"{str(error).replace(copy.name, 'it')}: {fix}") from error
         return [runs.observation(each, runs.newest, None) for each in subjects if each.counterpart.name in runs.jobs]
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return [Switched(each.job.name, refused=_describe_manual_cutover(each, active=active)) for each in subjects]
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        return [
+            CutoverResult(each.job.name, refused=_describe_manual_cutover(each, active=active)) for each in subjects
+        ]
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self.check(subjects, active=active)
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
+        return self.check_cutover(subjects, active=active)
 
 
 DRIVER: Final = DsariDriver()
 
 
-def _describe_manual_cutover(subject: Subject, *, active: bool) -> str:
+def _describe_manual_cutover(subject: MigratingJob, *, active: bool) -> str:
     command, change = ("give-back", "restore") if active else ("take", "remove")
     job, counterpart = subject.job.name, subject.counterpart
     return (
@@ -74,17 +82,17 @@ def _describe_manual_cutover(subject: Subject, *, active: bool) -> str:
     )
 
 
-def _observe(directory: Path, subjects: Sequence[Subject]) -> list[Observation]:
+def _observe(directory: Path, subjects: Sequence[MigratingJob]) -> list[Observation]:
     """Return what the dsari with this configuration directory did."""
     until = time.time_ns() - _STORE_LAG_NS
     try:
         if not directory.exists():
             return [Observation(each.job.name, each.since, max(each.since, until), absent=True) for each in subjects]
-        merged = read(directory)
-        zones = {job.name: job.timezone or local_zone() for job in parse(merged).jobs}
-        location = find_place(directory, merged.values, None, "")
+        merged = read_config_files(directory)
+        zones = {job.name: job.timezone or local_zone() for job in parse_config(merged).jobs}
+        location = find_data_location(directory, merged.values, None, "")
         recorded = _RecordedRuns(location.database, subjects, min(subject.since for subject in subjects))
-    except InvalidConfig as error:
+    except DsariConfigError as error:
         problem = f"dsari's configuration in {directory} can't be used: {error.problems[0]}"
     except (OSError, ValueError) as error:
         problem = str(error)
@@ -103,20 +111,20 @@ def _observe(directory: Path, subjects: Sequence[Subject]) -> list[Observation]:
 class _RecordedRuns:
     """Loads the jobs' runs that are in flight or have ended after `since`. Raises ValueError."""
 
-    def __init__(self, database: str, subjects: Sequence[Subject], since: TimeNs) -> None:
+    def __init__(self, database: str, subjects: Sequence[MigratingJob], since: TimeNs) -> None:
         # Runs in flight are read first. A run that ends in between then appears twice instead of not at all.
         columns = ("job_name", "run_id", "schedule_time", "start_time", "trigger_type")
         in_flight = [
             (job, run, due, start, start, _IN_FLIGHT_EXIT_CODE, trigger, "", "")
             for job, run, due, start, trigger in read_rows(database, "runs_running", columns)
         ]
-        with Runs(chain(in_flight, read_rows(database, "runs", COLUMNS, ended_after=since))) as runs:
+        with DsariRunIndex(chain(in_flight, read_rows(database, "runs", RUN_COLUMNS, ended_after=since))) as runs:
             names = {subject.counterpart.name for subject in subjects} & runs.jobs.keys()
-            self.jobs = {name: {run.id: run for run in runs.of(name)}.values() for name in names}
+            self.jobs = {name: {run.id: run for run in runs.for_job(name)}.values() for name in names}
             """The runs by dsari's job name. If a run appears twice, the finished record comes last and wins."""
-            self.newest = runs.newest
+            self.newest = runs.last_finished
 
-    def observation(self, subject: Subject, until: TimeNs, data_dir: Path | None) -> Observation:
+    def observation(self, subject: MigratingJob, until: TimeNs, data_dir: Path | None) -> Observation:
         runs = sorted(self.jobs.get(subject.counterpart.name, ()), key=lambda run: run.started)
         within = (run for run in runs if run.trigger_type == "schedule" and subject.since < run.started <= until)
         old = tuple(_to_old_run(run, data_dir) for run in within)
@@ -138,7 +146,7 @@ def _to_old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
 
 def _read_output(run: DsariRun, data_dir: Path) -> str | None:
     try:
-        tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL)  # a character has up to four bytes
-    except OutputError:  # the run is still compared, without its output
+        tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL_CHARS)  # a character has up to four bytes
+    except DsariOutputError:  # the run is still compared, without its output
         return None
-    return None if tail is None else tail.decode(errors="replace")[-OUTPUT_TAIL:]
+    return None if tail is None else tail.decode(errors="replace")[-OUTPUT_TAIL_CHARS:]

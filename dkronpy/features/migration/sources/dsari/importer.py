@@ -9,22 +9,22 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
-from dkronpy.core.model.job import Hash, parse_job
-from dkronpy.core.model.names import Names, is_made_from, name_for
-from dkronpy.core.model.retention import Kept
-from dkronpy.core.options.executors import EXTERNAL
+from dkronpy.core.model.job import HashMethod, parse_job
+from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, to_job_name
+from dkronpy.core.model.retention import JobRetention
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.hashing import earlier_weekday
-from dkronpy.core.schedule.zone_names import is_same_clock
+from dkronpy.core.schedule.hashing import weekday_change_note
+from dkronpy.core.schedule.zone_names import have_same_offsets
 from dkronpy.core.schedule.zones import default_zone
-from dkronpy.features.dsari.config import parse
-from dkronpy.features.dsari.config_files import default_directory, read
-from dkronpy.features.dsari.jobs import Document, documents
-from dkronpy.features.dsari.values import Problem
+from dkronpy.features.dsari.config import parse_config
+from dkronpy.features.dsari.config_files import default_directory, read_config_files
+from dkronpy.features.dsari.jobs import DsariJobDocument, convert_jobs
+from dkronpy.features.dsari.values import DsariProblem
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.mapped import JobDraft, Mapped
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dsari.runs import RunCount
 from dkronpy.util.net.hosts import join_host_port
 
@@ -40,20 +40,22 @@ _UNSUPPORTED_MYSQL_SETTINGS: Final = ("unix_socket", "read_default_file", "read_
 """Settings of a MySQL connection that a URL can't have."""
 
 
-class Place(NamedTuple):
+class DsariDataLocation(NamedTuple):
     """The location of dsari's outputs and runs. `database` is the path of an SQLite file, or a URL."""
 
     data_dir: Path
     database: str
 
 
-def find_place(directory: Path, values: Mapping[str, Any], data_dir: Path | None, database: str) -> Place:
+def find_data_location(
+    directory: Path, values: Mapping[str, Any], data_dir: Path | None, database: str
+) -> DsariDataLocation:
     """Return where the dsari with this configuration directory keeps its runs. `data_dir` and `database` override the
     merged configuration. Raises ValueError if the runs aren't there."""
     data = data_dir or (Path(values["data_dir"]) if values.get("data_dir") else _default_data(directory))
     if not data.is_dir():
         raise ValueError(f"dsari's data directory {data} does not exist here: use --data-dir")
-    return Place(data, database or _database_url(values.get("database") or {}, data))
+    return DsariDataLocation(data, database or _database_url(values.get("database") or {}, data))
 
 
 def _default_data(directory: Path) -> Path:
@@ -118,72 +120,76 @@ def _mongodb_url(uri: str, connection: Mapping[str, Any], database: str) -> str:
 # ---- Turns a configuration directory of dsari into jobs, once. The server does not follow later changes.
 
 _ORIGIN_NAME: Final = "dsari"
-_UNLIMITED_RETENTION: Final = dict.fromkeys(Kept.__struct_fields__, "none")
+_UNLIMITED_RETENTION: Final = dict.fromkeys(JobRetention.__struct_fields__, "none")
 """The `retention` of a job whose whole history is kept."""
 
 
-class Found(NamedTuple):
+class DsariImport(NamedTuple):
     """A converted directory. `values` are its merged files, `names` maps dsari's job names to the new ones, and
     `groups` maps concurrency groups to their limits."""
 
     values: Mapping[str, Any]
-    jobs: list[Mapped]
+    jobs: list[ImportedJob]
     names: Mapping[str, str]
     groups: Mapping[str, int]
-    warnings: tuple[Problem, ...]
+    warnings: tuple[DsariProblem, ...]
 
 
-def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mapping[str, Any]] = ()) -> Found:
+def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mapping[str, Any]] = ()) -> DsariImport:
     """Return the jobs of a directory, with `tags` if given. Jobs that the server has `stored` already keep their
     names. Raises DsariConfigError."""
-    merged = read(directory)
-    config = parse(merged)
-    converted = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
+    merged = read_config_files(directory)
+    config = parse_config(merged)
+    converted = convert_jobs(config, [parse_job(job) for job in stored if job["hash"] == HashMethod.DSARI])
     names = {job.original: job.name for job in converted}
     path = str(directory.absolute())
     counterparts = {
         job.name: Counterpart(OldScheduler.DSARI, job.name, path, schedule=job.schedule) for job in config.jobs
     }
     jobs = [dataclasses.replace(_convert_job(job, tags), counterpart=counterparts[job.original]) for job in converted]
-    return Found(merged.values, jobs, names, config.groups, config.warnings)
+    return DsariImport(merged.values, jobs, names, config.groups, config.warnings)
 
 
-def names_of(names_with_runs: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
+def assign_job_names(names_with_runs: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
     """Map the names of dsari's jobs with runs to new names. Jobs that are no longer configured get free names."""
-    free = Names(taken=configured.values())
-    return {name: configured.get(name) or free.new(name) for name in sorted(names_with_runs)}
+    free = UniqueNameGenerator(taken=configured.values())
+    return {name: configured.get(name) or free.generate(name) for name in sorted(names_with_runs)}
 
 
-def stored_name(original: str, stored: Mapping[str, Mapping[str, Any]]) -> str:
+def find_stored_name(original: str, stored: Mapping[str, Mapping[str, Any]]) -> str:
     """Return the name that a job of dsari has, or would have, on a server with these jobs."""
-    name = name_for(original)
+    name = to_job_name(original)
     same = (job["name"] for job in stored.values() if job["hash_id"] == original)
-    return next((found for found in same if is_made_from(found, name)), name)
+    return next((found for found in same if is_numbered_variant(found, name)), name)
 
 
 def with_runs(
-    jobs: Iterable[Mapped], runs: Mapping[str, RunCount], names: Mapping[str, str], *, replace: bool
-) -> list[Mapped]:
+    jobs: Iterable[ImportedJob], runs: Mapping[str, RunCount], names: Mapping[str, str], *, replace: bool
+) -> list[ImportedJob]:
     """Return the jobs with their run counts, and add the jobs that have runs but are no longer configured. Each keeps
     its whole history as in dsari, unless it has a `retention`, or exists already and is not replaced."""
     by_name = {job.name: _with_unlimited_retention(job, replace=replace) for job in jobs}
     for original, count in runs.items():
         name = names[original]
-        by_name[name] = dataclasses.replace(by_name.get(name) or _build_retired_job(name, original), runs=count.total)
+        by_name[name] = dataclasses.replace(
+            by_name.get(name) or _build_retired_job(name, original), streamed_run_count=count.total
+        )
     return list(by_name.values())
 
 
-def _with_unlimited_retention(job: Mapped, *, replace: bool) -> Mapped:
+def _with_unlimited_retention(job: ImportedJob, *, replace: bool) -> ImportedJob:
     configured = job.document.get("retention")
     if configured is None:
-        only_new = job.only_new if replace else (*job.only_new, "retention")
-        return dataclasses.replace(job, document={**job.document, "retention": _UNLIMITED_RETENTION}, only_new=only_new)
+        only_new = job.suggested_fields if replace else (*job.suggested_fields, "retention")
+        return dataclasses.replace(
+            job, document={**job.document, "retention": _UNLIMITED_RETENTION}, suggested_fields=only_new
+        )
     if not isinstance(configured, dict):
         return job
     return dataclasses.replace(job, document={**job.document, "retention": {**_UNLIMITED_RETENTION, **configured}})
 
 
-def _build_retired_job(name: str, original: str) -> Mapped:
+def _build_retired_job(name: str, original: str) -> ImportedJob:
     """Return a disabled job for the runs of a job that is no longer in the configuration."""
     former = "" if name == original else original
     document: Json = {
@@ -191,36 +197,36 @@ def _build_retired_job(name: str, original: str) -> Mapped:
         "displayname": former,
         "hash_id": former,
         "schedule": "@manually",
-        "executor": EXTERNAL,
+        "executor": EXTERNAL_EXECUTOR,
         "disabled": True,
         "retention": _UNLIMITED_RETENTION,
     }
     text = "it is no longer in dsari's configuration: a disabled job without a command keeps its runs"
     change = ImportChange(ChangeKind.RETIRED, text)
-    return Mapped(name, document, _ORIGIN_NAME, changes=(change,), only_new=tuple(document))
+    return ImportedJob(name, document, _ORIGIN_NAME, changes=(change,), suggested_fields=tuple(document))
 
 
-def _convert_job(job: Document, tags: Mapping[str, str]) -> Mapped:
+def _convert_job(job: DsariJobDocument, tags: Mapping[str, str]) -> ImportedJob:
     document = {**job.value, "tags": dict(tags)} if tags else job.value
     schedule = str(job.value["schedule"])
-    draft = JobDraft(job.name, _ORIGIN_NAME, job.place, schedule, document, only_new=job.only_new)
+    draft = JobDraft(job.name, _ORIGIN_NAME, job.file, schedule, document, suggested_fields=job.suggested_fields)
     if job.name != job.original:
         text = f"{job.original!r} is not a valid name here: the job is named {job.name!r} and displayed as before"
-        draft.note(ChangeKind.NAME, text)
+        draft.add_change(ChangeKind.NAME, text)
     if not tags:
         text = "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes"
-        draft.note(ChangeKind.TARGET, text)
-    if "notify" in job.only_new and (address := job.value.get("owner_email")):
+        draft.add_change(ChangeKind.TARGET, text)
+    if "notify" in job.suggested_fields and (address := job.value.get("owner_email")):
         text = f"MAILTO was only a variable for its commands; here {address} also gets a mail when the job fails"
-        draft.note(ChangeKind.MEANING, f"{text} and when it works again")
+        draft.add_change(ChangeKind.MEANING, f"{text} and when it works again")
     if job.translation.reason:
-        draft.note(ChangeKind.FIELDS, job.translation.reason)
+        draft.add_change(ChangeKind.FIELDS, job.translation.reason)
     draft.changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
     local = local_zone()
     default = default_zone().name
-    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or is_same_clock(local, default)):
+    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or have_same_offsets(local, default)):
         text = f"it has no time zone: dsari used its machine's, and this one has {local}; here it uses the cluster's"
-        draft.note(ChangeKind.ZONE, f"{text}, {default}: to keep its times, set schedule_timezone")
-    if note := earlier_weekday(schedule, job.original):
-        draft.note(ChangeKind.MEANING, note)
-    return draft.done()
+        draft.add_change(ChangeKind.ZONE, f"{text}, {default}: to keep its times, set schedule_timezone")
+    if note := weekday_change_note(schedule, job.original):
+        draft.add_change(ChangeKind.MEANING, note)
+    return draft.build()

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple, Self
 from zoneinfo import ZoneInfo
 
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Reads the tables of dsari from any of its four databases, row by row, without changing or blocking them.
@@ -160,7 +160,7 @@ def _read_mongodb(dsn: str, table: str, columns: Sequence[str], ended_after: Tim
 
 def zone_info(name: str) -> ZoneInfo:
     """Return a time zone. Raises ValueError if there is none of this name."""
-    zone(name)  # its errors suggest similar names
+    get_zone(name)  # its errors suggest similar names
     return ZoneInfo(name)
 
 
@@ -168,7 +168,7 @@ def zone_info(name: str) -> ZoneInfo:
 #
 # They are sorted in a temporary file, so that memory does not limit their number, and the database is read only once.
 
-COLUMNS: Final = (
+RUN_COLUMNS: Final = (
     *("job_name", "run_id", "schedule_time", "start_time", "stop_time"),
     *("exit_code", "trigger_type", "trigger_data", "run_data"),
 )
@@ -188,7 +188,7 @@ _SELECT_SQL: Final = """
 _COUNT_SQL: Final = """
     SELECT job, sum(exit_code = 0), sum(exit_code != 0) FROM runs GROUP BY job ORDER BY job"""
 
-Times = tuple[TimeNs, TimeNs, TimeNs]
+RunTimes = tuple[TimeNs, TimeNs, TimeNs]
 """When a run was due, started and ended."""
 
 
@@ -219,15 +219,15 @@ class RunCount(NamedTuple):
         return self.succeeded + self.failed
 
 
-class Runs:
+class DsariRunIndex:
     """All runs of a database by their jobs' names in dsari. Use it in a `with` block."""
 
     def __init__(self, rows: Iterable[Row]) -> None:
-        """Read the rows with the `COLUMNS`. Raises ValueError for a time that does not exist in their time zone."""
+        """Read the rows with the `RUN_COLUMNS`. Raises ValueError for a time that does not exist in their time zone."""
         self._database = sqlite3.connect("", isolation_level=None)  # a file that is deleted on closing
         self._database.execute(_CREATE_SQL)
         self._database.execute("BEGIN")
-        placeholders = ", ".join("?" * (len(COLUMNS)))
+        placeholders = ", ".join("?" * (len(RUN_COLUMNS)))
         self._database.executemany(f"INSERT INTO runs VALUES ({placeholders})", _convert_rows(rows))
         self._database.execute("CREATE INDEX ended ON runs (job, finished, id)")
         self._database.execute("COMMIT")
@@ -242,15 +242,15 @@ class Runs:
         self._database.close()
 
     @property
-    def newest(self) -> TimeNs:
+    def last_finished(self) -> TimeNs:
         """When the last run has ended; 0 if there is none."""
         return self._database.execute("SELECT coalesce(max(finished), 0) FROM runs").fetchone()[0]
 
-    def of(self, job: str) -> Iterator[DsariRun]:
+    def for_job(self, job: str) -> Iterator[DsariRun]:
         """Yield the runs of a job in the order in which they ended."""
         yield from map(DsariRun._make, self._database.execute(_SELECT_SQL, (job,)))
 
-    def ended_before(self, job: str, time: TimeNs, *, failed: bool) -> int:
+    def count_ended_before(self, job: str, time: TimeNs, *, failed: bool) -> int:
         """Return how many runs with this result ended before a time."""
         query = "SELECT count(*) FROM runs WHERE job = ? AND finished < ? AND (exit_code != 0) = ?"
         return self._database.execute(query, (job, time, failed)).fetchone()[0]
@@ -278,7 +278,7 @@ def _local_sort_key(row: Row) -> tuple[str, ...]:
     return (row[0], *(f"{value:%Y-%m-%dT%H:%M:%S.%f}" for value in row[2:5]))
 
 
-def _build_row(row: Row, times: Times) -> Row:
+def _build_row(row: Row, times: RunTimes) -> Row:
     job, run, *_, code, trigger_type, trigger_data, run_data = row
     return (job, str(run), *times, code, trigger_type, _to_json(trigger_data), _to_json(run_data))
 
@@ -288,7 +288,7 @@ def _to_json(value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, default=str)
 
 
-def _resolve_times(values: Row, *, again: bool = False) -> Times:
+def _resolve_times(values: Row, *, again: bool = False) -> RunTimes:
     """Return the times of a run. In a repeated hour, choose the reading with the least time from due to end. If that
     leaves a choice, take the first of the two hours, or the second with `again`."""
     readings = [_possible_times(value) for value in values]

@@ -16,14 +16,14 @@ from typing import IO, Any, Final, NamedTuple, cast
 
 from dkronpy.client import Client
 from dkronpy.core.model.job import parse_job
-from dkronpy.core.model.requests import MAX_OUTPUT, parse_execution
-from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT, limits
+from dkronpy.core.model.requests import MAX_OUTPUT_PART_BYTES, parse_execution
+from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS, retention_overrides
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, format_size
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.plan import BYTES_AT_ONCE, RUNS_AT_ONCE, parts
-from dkronpy.features.migration.sources.dsari.runs import DsariRun, Runs
+from dkronpy.features.migration.importer.plan import MAX_EXECUTIONS_PER_REQUEST, MAX_REQUEST_BYTES, batch_executions
+from dkronpy.features.migration.sources.dsari.runs import DsariRun, DsariRunIndex
 
 # ---- Reads the outputs of dsari's runs, which may be compressed and larger than the memory.
 
@@ -31,7 +31,7 @@ _OUTPUT_SUFFIXES: Final = ("", ".gz", ".xz")
 """The suffixes of `output.txt`. dsari itself compresses no outputs, but reads both formats."""
 
 
-class OutputError(ValueError):
+class DsariOutputError(ValueError):
     """An output can't be read. The message names its file."""
 
 
@@ -41,20 +41,20 @@ def output_size(data_dir: Path, run: DsariRun, limit: int | None) -> int:
     if not path.endswith(_OUTPUT_SUFFIXES[1:]):
         return os.path.getsize(path) if path else 0
     size = 0
-    for chunk in output_pieces(data_dir, run):
+    for chunk in read_output_chunks(data_dir, run):
         size += len(chunk)
         if limit is not None and size > limit:
             break
     return size
 
 
-def output_pieces(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
+def read_output_chunks(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
     """Yield a run's output in pieces that fit into a request; nothing if there is none. Raises DsariOutputError."""
     path = _find_output(data_dir, run)
     if not path:
         return
     with _open_output(path) as file:
-        while chunk := file.read(MAX_OUTPUT):
+        while chunk := file.read(MAX_OUTPUT_PART_BYTES):
             yield chunk
 
 
@@ -80,7 +80,7 @@ def _open_output(path: str) -> Generator[IO[bytes]]:
         with _open(path) as file:
             yield file
     except (OSError, EOFError, ImportError, zlib.error) as error:
-        raise OutputError(f"{path} can't be read: {error}") from error
+        raise DsariOutputError(f"{path} can't be read: {error}") from error
 
 
 def _open(path: str) -> AbstractContextManager[IO[bytes]]:
@@ -104,19 +104,19 @@ def _open_xz(path: str) -> Generator[IO[bytes]]:
 
 # ---- Turns runs of dsari into executions for `POST /v1/jobs/{job}/executions`, with their whole output.
 
-NODE: Final = "dsari"
+IMPORTED_NODE_NAME: Final = "dsari"
 
 
-def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
+def build_execution_uploads(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
     """Yield the execution, several times if its output needs more than one request. Raises DsariOutputError."""
-    converted, _ = execution(run)
+    converted, _ = convert_run(run)
     if data_dir is None:
         yield converted
         return
     digest = hashlib.sha256()
     size = 0
     first = b""
-    for chunk in output_pieces(data_dir, run):
+    for chunk in read_output_chunks(data_dir, run):
         first = first or chunk
         digest.update(chunk)
         size += len(chunk)
@@ -125,22 +125,22 @@ def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
         return
     whole = {"output_size": size, "output_sha256": digest.hexdigest()}
     offset = 0
-    for chunk in output_pieces(data_dir, run):
+    for chunk in read_output_chunks(data_dir, run):
         yield converted | whole | {"output_offset": offset, "output_base64": base64.b64encode(chunk).decode()}
         offset += len(chunk)
 
 
-def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
+def convert_run(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     """Return the execution without its output, and a message for each field that is dropped because it is invalid."""
     document: Json = {
         "group": run.group,
         "attempt": 1,
-        "node_name": NODE,
+        "node_name": IMPORTED_NODE_NAME,
         "success": run.exit_code == 0,
-        "started_at": rfc3339(run.started),
-        "finished_at": rfc3339(run.finished),
+        "started_at": format_rfc3339(run.started),
+        "finished_at": format_rfc3339(run.finished),
         "exit_code": run.exit_code,
-        "fire_time": rfc3339(run.fire),
+        "fire_time": format_rfc3339(run.fire),
         "external_id": run.id,
         "trigger": run.trigger_type,
     }
@@ -196,8 +196,13 @@ class _ImportRetention(NamedTuple):
     output: int
 
 
-def losses(
-    client: Client, runs: Runs, jobs: Mapping[str, Json], stored: Container[str], data_dir: Path | None, now: TimeNs
+def predict_losses(
+    client: Client,
+    runs: DsariRunIndex,
+    jobs: Mapping[str, Json],
+    stored: Container[str],
+    data_dir: Path | None,
+    now: TimeNs,
 ) -> Iterator[tuple[str, str]]:
     """Yield a job's name and a message for everything that its history would not keep. `jobs` maps dsari's names to the
     imported definitions, and `stored` has the names of the server's existing jobs."""
@@ -206,39 +211,39 @@ def losses(
         job = definition["name"]
         retention = _effective_retention(definition, defaults)
         others = 0
-        if job in stored and retention.count < MOST_RUNS:
+        if job in stored and retention.count < UNLIMITED_RUNS:
             newest = client.executions(job, {"output_size_limit": "0"}, limit=retention.count, page=1000)
-            others = sum(each["attempt"] > 0 and each["node_name"] != NODE for each in newest)
+            others = sum(each["attempt"] > 0 and each["node_name"] != IMPORTED_NODE_NAME for each in newest)
         yield from ((job, text) for text in _describe_deleted_runs(runs, name, retention, others, now))
         if data_dir is not None:
             yield from ((job, text) for text in _describe_lost_output(runs, name, retention, data_dir))
-        for run in runs.of(name):
-            yield from ((job, f"can't take data of the run {text}") for text in execution(run)[1])
+        for run in runs.for_job(name):
+            yield from ((job, f"can't take data of the run {text}") for text in convert_run(run)[1])
 
 
 def _effective_retention(job: Json, defaults: Mapping[str, Any]) -> _ImportRetention:
     """Return what the history keeps of a job. `defaults` is the server's response to `GET /v1/retention`."""
     ages = {name: None if defaults[name] is None else round(defaults[name] * SECOND) for name in ("age", "failed_age")}
-    merged: dict[str, int | None] = {**defaults, **ages, **limits(parse_job(job).retention)}
-    age, failed_count = merged["age"] or NO_LIMIT, merged["failed_count"]
-    max_runs = defaults["max_runs"] or MOST_RUNS
+    merged: dict[str, int | None] = {**defaults, **ages, **retention_overrides(parse_job(job).retention)}
+    age, failed_count = merged["age"] or UNLIMITED_AGE_OR_SIZE, merged["failed_count"]
+    max_runs = defaults["max_runs"] or UNLIMITED_RUNS
     return _ImportRetention(
-        count=min(merged["count"] or MOST_RUNS, max_runs),
+        count=min(merged["count"] or UNLIMITED_RUNS, max_runs),
         failed_count=None if failed_count is None else min(failed_count, max_runs),
         age=age,
         failed_age=merged["failed_age"] or age,
-        size=merged["size"] or NO_LIMIT,
-        output=min(merged["output"] or NO_LIMIT, defaults["max_output"] or NO_LIMIT),
+        size=merged["size"] or UNLIMITED_AGE_OR_SIZE,
+        output=min(merged["output"] or UNLIMITED_AGE_OR_SIZE, defaults["max_output"] or UNLIMITED_AGE_OR_SIZE),
     )
 
 
 def _describe_deleted_runs(
-    runs: Runs, job: str, retention: _ImportRetention, others: int, now: TimeNs
+    runs: DsariRunIndex, job: str, retention: _ImportRetention, others: int, now: TimeNs
 ) -> Iterator[str]:
     """Say which runs would be deleted. `others` is the number of newer runs from elsewhere."""
     recorded = runs.jobs[job]
     for age, failed in ((retention.age, False), (retention.failed_age, True)):
-        if old := runs.ended_before(job, now - age, failed=failed):
+        if old := runs.count_ended_before(job, now - age, failed=failed):
             yield f"deletes {'failed' if failed else 'successful'} runs after {format_duration(age)}: {old}"
     if (excess := recorded.total + others - retention.count) > 0:
         deleted = min(excess, recorded.total if retention.failed_count is None else recorded.succeeded)
@@ -248,11 +253,11 @@ def _describe_deleted_runs(
         yield f"keeps the newest {retention.failed_count} failed runs: deletes {deleted}"
 
 
-def _describe_lost_output(runs: Runs, job: str, retention: _ImportRetention, data_dir: Path) -> Iterator[str]:
+def _describe_lost_output(runs: DsariRunIndex, job: str, retention: _ImportRetention, data_dir: Path) -> Iterator[str]:
     """Say which outputs would be cut or deleted. Reads them only if their size is limited."""
-    if retention.size == retention.output == NO_LIMIT:
+    if retention.size == retention.output == UNLIMITED_AGE_OR_SIZE:
         return
-    sizes = [output_size(data_dir, run, retention.output) for run in runs.of(job)]
+    sizes = [output_size(data_dir, run, retention.output) for run in runs.for_job(job)]
     if long := sum(size > retention.output for size in sizes):
         yield f"keeps the last {format_size(retention.output)} of an output: cuts {long}"
     if (total := sum(min(size, retention.output) for size in sizes)) > retention.size:
@@ -262,7 +267,7 @@ def _describe_lost_output(runs: Runs, job: str, retention: _ImportRetention, dat
 # ---- Takes over the runs of dsari: sends them to a job's history, and checks that they have arrived.
 
 
-class Transfer(NamedTuple):
+class TransferResult(NamedTuple):
     """The numbers of runs that were added and that failed to arrive, and a message for each unreadable output."""
 
     new: int
@@ -270,7 +275,7 @@ class Transfer(NamedTuple):
     unreadable: list[str]
 
 
-def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path | None) -> Transfer:
+def transfer_runs(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path | None) -> TransferResult:
     """Upload the runs that a job's history lacks. `runs` must be ordered by their end."""
     unreadable: list[str] = []
     sent: set[int] = set()
@@ -280,21 +285,21 @@ def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path 
         for run in _runs_to_send(runs, imported):
             sent.add(run.group)
             try:
-                yield from executions(run, data_dir)
-            except OutputError as error:
+                yield from build_execution_uploads(run, data_dir)
+            except DsariOutputError as error:
                 unreadable.append(str(error))
-                yield execution(run)[0]
+                yield convert_run(run)[0]
 
-    for part in parts(uploads()):
+    for part in batch_executions(uploads()):
         client.add_executions(job, part, count=True)
     missing = sent - _fetch_imported(client, job).keys() if sent else sent
-    return Transfer(len(sent - imported.keys()), len(missing), unreadable)
+    return TransferResult(len(sent - imported.keys()), len(missing), unreadable)
 
 
 def _fetch_imported(client: Client, job: str) -> dict[int, int | None]:
     """Map the group number of each imported run to its output size. The size is None if an earlier release imported the
     run incompletely, so that it must be sent again."""
-    executions = client.executions(job, {"node": NODE, "output_size_limit": "0"}, page=1000)
+    executions = client.executions(job, {"node": IMPORTED_NODE_NAME, "output_size_limit": "0"}, page=1000)
     return {run["group"]: run["output_size"] if run["external_id"] else None for run in executions}
 
 
@@ -312,6 +317,6 @@ def _runs_to_send(runs: Iterable[DsariRun], imported: Mapping[int, int | None]) 
             continue
         last.append((run, size))
         total += size
-        while len(last) > RUNS_AT_ONCE or (total > BYTES_AT_ONCE and len(last) > 1):
+        while len(last) > MAX_EXECUTIONS_PER_REQUEST or (total > MAX_REQUEST_BYTES and len(last) > 1):
             total -= last.popleft()[1]
     yield from (earlier for earlier, _ in last)

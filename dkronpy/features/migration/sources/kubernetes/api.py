@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.migration.model.move import OUTPUT_TAIL
-from dkronpy.features.migration.sources.kubernetes.runs import SWITCHED, BatchJob, CronJob
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS
+from dkronpy.features.migration.sources.kubernetes.runs import CUTOVER_ANNOTATION, BatchJob, CronJob
 from dkronpy.util.kubernetes.client import KubernetesClient, read_lines, resource_path
 from dkronpy.util.kubernetes.objects import Object
 
@@ -28,7 +28,7 @@ class CronJobsApi:
         self._pods_path = resource_path(namespace, "pods")
         self._list_lock = asyncio.Lock()
         self._lists: tuple[list[CronJob], list[BatchJob]] | None = None
-        self.listed: TimeNs = time.time_ns()
+        self.listed_at: TimeNs = time.time_ns()
         """The cached lists are not older than this time."""
 
     async def look_up(self, name: str) -> tuple[CronJob | None, list[BatchJob]]:
@@ -46,12 +46,12 @@ class CronJobsApi:
 
     async def set_suspended(self, cron_job: CronJob, at: TimeNs, *, suspend: bool, dry_run: bool = False) -> CronJob:
         """Suspend or resume a CronJob, unless it has changed since it was read."""
-        metadata = {"annotations": {SWITCHED: rfc3339(at)}}
+        metadata = {"annotations": {CUTOVER_ANNOTATION: format_rfc3339(at)}}
         return await self._patch(cron_job, "", {"metadata": metadata, "spec": {"suspend": suspend}}, dry_run=dry_run)
 
     async def set_last_fire(self, cron_job: CronJob, at: TimeNs, *, dry_run: bool = False) -> CronJob:
         """Set `lastScheduleTime`, so that the CronJob controller starts no Job that was due up to `at`."""
-        status = {"lastScheduleTime": rfc3339(at - at % SECOND)}
+        status = {"lastScheduleTime": format_rfc3339(at - at % SECOND)}
         return await self._patch(cron_job, "/status", {"metadata": {}, "status": status}, dry_run=dry_run)
 
     async def _patch(self, cron_job: CronJob, subresource: str, patch: dict[str, Any], *, dry_run: bool) -> CronJob:
@@ -61,15 +61,15 @@ class CronJobsApi:
         path = f"{resource_path(self._namespace, 'cronjobs')}/{cron_job.metadata.name}{subresource}"
         return msgspec.convert(await self._client.call("PATCH", path, patch, retry_seconds=0, **query), CronJob)
 
-    async def last_pod(self, job: BatchJob) -> Object | None:
+    async def fetch_last_pod(self, job: BatchJob) -> Object | None:
         listing = await self._client.call("GET", self._pods_path, labelSelector=f"job-name={job.metadata.name}")
         pods: list[Object] = listing["items"]
         return max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"]) if pods else None
 
-    async def log_tail(self, pod: str, container: str) -> str:
+    async def fetch_log_tail(self, pod: str, container: str) -> str:
         tail = b""
-        query = {"container": container, "tailLines": str(OUTPUT_TAIL)}
+        query = {"container": container, "tailLines": str(OUTPUT_TAIL_CHARS)}
         async with await self._client.open("GET", f"{self._pods_path}/{pod}/log", None, **query) as response:
             async for lines in read_lines(response):
-                tail = b"".join((tail, *lines))[-4 * OUTPUT_TAIL :]  # a character has up to four bytes
-        return tail.decode(errors="replace")[-OUTPUT_TAIL:]
+                tail = b"".join((tail, *lines))[-4 * OUTPUT_TAIL_CHARS :]  # a character has up to four bytes
+        return tail.decode(errors="replace")[-OUTPUT_TAIL_CHARS:]

@@ -20,16 +20,16 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.kubernetes.api import CronJobsApi
-from dkronpy.features.migration.sources.kubernetes.importer import listed_objects
-from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob, observation_of
+from dkronpy.features.migration.sources.kubernetes.importer import flatten_lists
+from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob, build_observation
 from dkronpy.util.files.documents import read_documents
-from dkronpy.util.files.text import decoded
+from dkronpy.util.files.text import decode_text
 from dkronpy.util.kubernetes.access import KubernetesAccessError, find_access
 from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError
 
@@ -37,7 +37,7 @@ _CONTROLLER_LAG_NS: Final = 10 * SECOND
 """How far the controller may lag behind the API server, and how far its clock may differ from this node's."""
 _CALL_TIMEOUT_SECONDS: Final = 15
 """The time limit for one call of the driver, for all its CronJobs together."""
-_FOR_PODS: Final = 5
+_POD_TIMEOUT_SECONDS: Final = 5
 """The part of that time in which exit codes and logs may be read."""
 _MAX_CONCURRENT_CRON_JOBS: Final = 8
 _FIXES_BY_STATUS: Final = {
@@ -49,17 +49,20 @@ _EXPECTED_ERRORS: Final = (KubernetesError, KubernetesAccessError, OSError, Valu
 _Result = TypeVar("_Result")
 
 
-class KubernetesDriver(Driver):
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+class KubernetesDriver(SchedulerDriver):
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return asyncio.run(_run_all(subjects, _observe, lambda job, error: Observation(job, problem=_explain(error))))
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         fix = "save the output of `kubectl get cronjobs,jobs -o json`"
         try:
-            objects = [item for _, item in listed_objects(read_documents(decoded(data), "the file"))]
+            objects = [item for _, item in flatten_lists(read_documents(decode_text(data), "the file"))]
             cron_jobs = msgspec.convert([item for item in objects if item.get("kind") == "CronJob"], list[CronJob])
             jobs = msgspec.convert([item for item in objects if item.get("kind") == "Job"], list[BatchJob])
-            times = [*(item.scheduled for item in cron_jobs), *(job.run.finished or job.run.started for job in jobs)]
+            times = [
+                *(item.last_scheduled_at for item in cron_jobs),
+                *(job.run.finished or job.run.started for job in jobs),
+            ]
             observations = [_observe_saved(subject, cron_jobs, jobs, max(times)) for subject in subjects if times]
         except (ValueError, msgspec.DecodeError) as error:
             raise ValueError(f"{error}: {fix}") from error
@@ -67,12 +70,12 @@ class KubernetesDriver(Driver):
             raise ValueError(f"it has no Jobs: {fix}")
         return [observation for observation in observations if observation is not None]
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return asyncio.run(_run_all(subjects, _check_resume if active else _check_suspend, _to_failure))
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         step = _resume if active else _suspend
-        return asyncio.run(_run_all(subjects, step, lambda job, error: Switched(job, waiting=_explain(error))))
+        return asyncio.run(_run_all(subjects, step, lambda job, error: CutoverResult(job, waiting=_explain(error))))
 
 
 DRIVER: Final = KubernetesDriver()
@@ -81,8 +84,8 @@ DRIVER: Final = KubernetesDriver()
 
 
 async def _run_all(
-    subjects: Sequence[Subject],
-    step: Callable[[CronJobsApi, Subject], Awaitable[_Result]],
+    subjects: Sequence[MigratingJob],
+    step: Callable[[CronJobsApi, MigratingJob], Awaitable[_Result]],
     on_error: Callable[[str, Exception], _Result],
 ) -> list[_Result]:
     """Run `step` for each subject concurrently. If it fails, `on_error` makes the result from the job's name and the
@@ -96,7 +99,7 @@ async def _run_all(
     deadline = asyncio.get_running_loop().time() + _CALL_TIMEOUT_SECONDS
     slots = asyncio.Semaphore(_MAX_CONCURRENT_CRON_JOBS)
 
-    async def run_step(api: CronJobsApi, subject: Subject) -> _Result:
+    async def run_step(api: CronJobsApi, subject: MigratingJob) -> _Result:
         try:
             async with asyncio.timeout_at(deadline), slots:
                 return await step(api, subject)
@@ -118,22 +121,22 @@ def _explain(error: Exception) -> str:
     return f"{error}: {fix}" if fix else str(error)
 
 
-def _to_failure(job: str, error: Exception) -> Switched:
+def _to_failure(job: str, error: Exception) -> CutoverResult:
     """Return the result for a failed request: try again later if the error is transient, and otherwise refuse."""
     if isinstance(error, KubernetesError) and (error.is_transient or error.status == HTTPStatus.CONFLICT):
-        return Switched(job, waiting=_explain(error))
-    return Switched(job, refused=_explain(error))
+        return CutoverResult(job, waiting=_explain(error))
+    return CutoverResult(job, refused=_explain(error))
 
 
 # ---- Reads the past runs of a CronJob.
 
 
-async def _observe(api: CronJobsApi, subject: Subject) -> Observation:
-    until = api.listed - _CONTROLLER_LAG_NS
+async def _observe(api: CronJobsApi, subject: MigratingJob) -> Observation:
+    until = api.listed_at - _CONTROLLER_LAG_NS
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
         return Observation(subject.job.name, subject.since, max(subject.since, until), absent=True)
-    observation = observation_of(subject, cron_job, jobs, until)
+    observation = build_observation(subject, cron_job, jobs, until)
     ended = {job.fire: job for job in jobs if not job.run.running}
     runs = [await _add_pod_result(api, run, ended[run.fire]) if run.fire in ended else run for run in observation.runs]
     return replace(observation, runs=tuple(runs))
@@ -143,18 +146,18 @@ async def _add_pod_result(api: CronJobsApi, run: OldRun, job: BatchJob) -> OldRu
     """Add the exit code and the output of the Job's last pod, if possible. The pod or its node may be gone or slow, and
     the permission to read pods is optional."""
     with suppress(KubernetesError, TimeoutError):
-        async with asyncio.timeout(_FOR_PODS - (time.time_ns() - api.listed) / SECOND):
-            pod = await api.last_pod(job)
+        async with asyncio.timeout(_POD_TIMEOUT_SECONDS - (time.time_ns() - api.listed_at) / SECOND):
+            pod = await api.fetch_last_pod(job)
             names = [container["name"] for container in pod["spec"]["containers"]] if pod else []
-            if pod and pods.ended(pod) and (end := pods.end(pod, names)):
+            if pod and pods.list_ended(pod) and (end := pods.get_pod_result(pod, names)):
                 run = replace(run, exit_code=end.exit_code)
                 if len(names) == 1:
-                    run = replace(run, output=await api.log_tail(pod["metadata"]["name"], names[0]))
+                    run = replace(run, output=await api.fetch_log_tail(pod["metadata"]["name"], names[0]))
     return run
 
 
 def _observe_saved(
-    subject: Subject, cron_jobs: Sequence[CronJob], jobs: Sequence[BatchJob], until: TimeNs
+    subject: MigratingJob, cron_jobs: Sequence[CronJob], jobs: Sequence[BatchJob], until: TimeNs
 ) -> Observation | None:
     """Return a CronJob's runs from the objects in a saved file, or None if the file doesn't mention the CronJob."""
     name, namespace = subject.counterpart.name, subject.counterpart.place
@@ -164,86 +167,86 @@ def _observe_saved(
         problem = f"several namespaces have a CronJob {name}: save only the Jobs of one"
         return Observation(subject.job.name, problem=problem)
     if matches:
-        return observation_of(subject, matches[0], own_jobs, until)
+        return build_observation(subject, matches[0], own_jobs, until)
     if not own_jobs:
         return None
     oldest = min(job.fire or job.run.started for job in own_jobs)
     subject = replace(subject, since=max(subject.since, oldest - 1))
-    return observation_of(subject, CronJob.guessed(subject), own_jobs, until)
+    return build_observation(subject, CronJob.make_placeholder(subject), own_jobs, until)
 
 
 # ---- Suspends and resumes a CronJob.
 
 
-async def _check_suspend(api: CronJobsApi, subject: Subject) -> Switched:
+async def _check_suspend(api: CronJobsApi, subject: MigratingJob) -> CutoverResult:
     job = subject.job.name
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
-        return Switched(job, absent=True)
+        return CutoverResult(job, absent=True)
     now = time.time_ns()
     if not cron_job.spec.suspend:
         await api.set_suspended(cron_job, now, suspend=True, dry_run=True)
     reason = _describe_running_job(subject, jobs) or _describe_pending_fire(cron_job, jobs, now, now)
-    return Switched(job, waiting=reason)
+    return CutoverResult(job, waiting=reason)
 
 
-async def _suspend(api: CronJobsApi, subject: Subject) -> Switched:
+async def _suspend(api: CronJobsApi, subject: MigratingJob) -> CutoverResult:
     """Suspend a CronJob. The caller repeats this call until the result has the cutover time."""
     job = subject.job.name
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
-        return Switched(job, absent=True)
+        return CutoverResult(job, absent=True)
     if not cron_job.spec.suspend:
         now = time.time_ns()
         if busy := _describe_pending_fire(cron_job, jobs, subject.since, now):
-            return Switched(job, waiting=busy)
+            return CutoverResult(job, waiting=busy)
         try:
             cron_job = await api.set_suspended(cron_job, now, suspend=True)
         except KubernetesError as error:
             return _to_failure(job, error)
-    last_fire, noticed_at = cron_job.last_fire(jobs), cron_job.switched + _CONTROLLER_LAG_NS
+    last_fire, noticed_at = cron_job.last_fire(jobs), cron_job.cutover_at + _CONTROLLER_LAG_NS
     next_fires = cron_job.fires(max(last_fire, subject.since), 1)
     may_fire = next_fires is None or any(fire <= noticed_at for fire in next_fires)
-    if may_fire and api.listed < noticed_at + _CONTROLLER_LAG_NS:
-        return Switched(job, waiting="the controller may still start a Job")
+    if may_fire and api.listed_at < noticed_at + _CONTROLLER_LAG_NS:
+        return CutoverResult(job, waiting="the controller may still start a Job")
     if in_flight := _describe_running_job(subject, jobs):
-        return Switched(job, waiting=in_flight)
-    return Switched(job, cut=max(last_fire, subject.since))
+        return CutoverResult(job, waiting=in_flight)
+    return CutoverResult(job, cut=max(last_fire, subject.since))
 
 
-async def _check_resume(api: CronJobsApi, subject: Subject) -> Switched:
+async def _check_resume(api: CronJobsApi, subject: MigratingJob) -> CutoverResult:
     cron_job, _ = await api.look_up(subject.counterpart.name)
     if cron_job is None:
-        return Switched(subject.job.name, absent=True)
+        return CutoverResult(subject.job.name, absent=True)
     if cron_job.spec.suspend:
         await api.set_last_fire(cron_job, time.time_ns(), dry_run=True)
         await api.set_suspended(cron_job, time.time_ns(), suspend=False, dry_run=True)
-    return Switched(subject.job.name)
+    return CutoverResult(subject.job.name)
 
 
-async def _resume(api: CronJobsApi, subject: Subject) -> Switched:
+async def _resume(api: CronJobsApi, subject: MigratingJob) -> CutoverResult:
     cron_job, _ = await api.look_up(subject.counterpart.name)
     if cron_job is None:
-        return Switched(subject.job.name, absent=True)
+        return CutoverResult(subject.job.name, absent=True)
     if cron_job.spec.suspend:
-        cutover_time = max(time.time_ns(), subject.since, cron_job.scheduled)
+        cutover_time = max(time.time_ns(), subject.since, cron_job.last_scheduled_at)
         try:
             # The last fire is set first, so that the resumed CronJob doesn't repeat fires that dkronpy has run.
             cron_job = await api.set_last_fire(cron_job, cutover_time)
             cron_job = await api.set_suspended(cron_job, cutover_time, suspend=False)
         except KubernetesError as error:
             return _to_failure(subject.job.name, error)
-    return Switched(subject.job.name, cut=max(cron_job.switched, subject.since))
+    return CutoverResult(subject.job.name, cut=max(cron_job.cutover_at, subject.since))
 
 
 def _describe_pending_fire(cron_job: CronJob, jobs: Sequence[BatchJob], since: TimeNs, now: TimeNs) -> str:
     """Return why a CronJob can't be suspended now, or "". It must first start all its fires up to `since`."""
     fire = None if cron_job.spec.suspend else cron_job.next_fire(jobs, now)
     if fire is not None and (fire <= since or abs(fire - now) <= _CONTROLLER_LAG_NS):
-        return f"the CronJob has yet to start its fire of {rfc3339(fire)}"
+        return f"the CronJob has yet to start its fire of {format_rfc3339(fire)}"
     return ""
 
 
-def _describe_running_job(subject: Subject, jobs: Sequence[BatchJob]) -> str:
+def _describe_running_job(subject: MigratingJob, jobs: Sequence[BatchJob]) -> str:
     running = [job.metadata.name for job in jobs if job.run.running]
     return f"the Job {running[0]} is still running" if running and not subject.job.may_overlap else ""

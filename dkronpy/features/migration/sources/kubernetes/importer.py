@@ -11,27 +11,33 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, pairwise
 from typing import Any, Final
 
-from dkronpy.core.model.names import Names, is_made_from, name_for
-from dkronpy.core.schedule.zone_names import advice, known_zone
-from dkronpy.core.values.scalars import text_of
+from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, to_job_name
+from dkronpy.core.schedule.zone_names import load_zone, suggest_zone_name
+from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.dump import Dialect
-from dkronpy.features.migration.importer.mapped import ANY_AGE, JobDraft, Mapped, SourceFires, renamed
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
-from dkronpy.features.migration.sources.dkron.schedules import NAMED, fires, translated
+from dkronpy.features.migration.importer.dump import DkronDialect
+from dkronpy.features.migration.importer.imported_job import (
+    UNLIMITED_CATCHUP_WINDOW,
+    ImportedJob,
+    JobDraft,
+    SourceFires,
+    with_name,
+)
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.dkron.schedules import NAMED_SCHEDULES, dkron_fires, translate_schedule
 from dkronpy.features.migration.sources.kubernetes.pods import (
     add_executor,
     boolean_at,
+    integer_at,
     note_left_out,
     text_at,
-    whole_at,
 )
-from dkronpy.util.files.documents import Document, read_documents
+from dkronpy.util.files.documents import FileDocument, read_documents
 from dkronpy.util.kubernetes.objects import Object, object_at
 
 _CONCURRENCY_POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}
-_SCHEDULE_MACROS: Final = frozenset(NAMED) - {"@minutely"}
+_SCHEDULE_MACROS: Final = frozenset(NAMED_SCHEDULES) - {"@minutely"}
 _IMPORTED_SPEC_FIELDS: Final = frozenset(
     {"schedule", "timeZone", "concurrencyPolicy", "startingDeadlineSeconds", "suspend", "jobTemplate"}
 )
@@ -45,7 +51,7 @@ _HELM_TEMPLATE_PATTERN: Final = re.compile(
 )
 
 
-def manifests(text: str, source: str) -> list[Document]:
+def parse_manifests(text: str, source: str) -> list[FileDocument]:
     """Return the objects of a file with their places. Raises ValueError."""
     fix = "render it first: helm template CHART | dkron import kubernetes -"
     if _HELM_TEMPLATE_PATTERN.search(text):
@@ -60,15 +66,15 @@ def manifests(text: str, source: str) -> list[Document]:
 
 def read_cron_jobs(
     documents: Iterable[tuple[str, object]], prefix: str, runtime: str, note: Callable[[str], None] = lambda _: None
-) -> list[Mapped]:
+) -> list[ImportedJob]:
     """Convert the CronJobs among `documents`, which are (place, object). `note` gets a message about other objects.
 
     `runtime` is a command that runs containers, such as `docker`, or `kubernetes` to keep running the pods there. With
     "", a pod that is just one command runs directly on the node, and other pods stay in Kubernetes."""
-    names = Names(prefix)
-    jobs: list[Mapped] = []
+    names = UniqueNameGenerator(prefix)
+    jobs: list[ImportedJob] = []
     others = Counter[str]()
-    for place, manifest in listed_objects(documents):
+    for place, manifest in flatten_lists(documents):
         if manifest.get("kind") != "CronJob":
             others[str(manifest.get("kind") or "without a kind")[:80]] += 1
             continue
@@ -76,31 +82,33 @@ def read_cron_jobs(
         try:
             _convert_cron_job(draft, manifest, names, runtime)
         except ValueError as error:
-            draft.name = draft.name or names.new(f"item-{len(jobs) + 1}")
+            draft.name = draft.name or names.generate(f"item-{len(jobs) + 1}")
             draft.problem = f"{place}: {error}"
-        jobs.append(draft.done())
+        jobs.append(draft.build())
     if others:
         kinds = ", ".join(f"{count} {kind}" for kind, count in others.items())
         note(f"only CronJobs are imported. Left out: {kinds}")
     return jobs
 
 
-def with_former_names(imported: Iterable[Mapped], stored: Iterable[Mapping[str, Any]], prefix: str) -> list[Mapped]:
+def keep_stored_names(
+    imported: Iterable[ImportedJob], stored: Iterable[Mapping[str, Any]], prefix: str
+) -> list[ImportedJob]:
     """Give the jobs the names that an earlier import gave them. CronJobs with the same name in several namespaces get
     numbered names, which must not change. `stored` has all jobs on the server."""
     stored_names: defaultdict[str, list[str]] = defaultdict(list)
     for job in stored:
         if full_name := _full_name(job):
             stored_names[full_name].append(job["name"])
-    names = Names(prefix, chain.from_iterable(stored_names.values()))
-    result: list[Mapped] = []
+    names = UniqueNameGenerator(prefix, chain.from_iterable(stored_names.values()))
+    result: list[ImportedJob] = []
     for job in imported:
         # Without its namespace, as in files for `kubectl apply`, a CronJob can only be recognised by its name.
         if full_name := _full_name(job.document):
             name = full_name.partition("/")[2]
-            base_name = name_for(prefix + name)
-            former = next((old for old in stored_names[full_name] if is_made_from(old, base_name)), "")
-            result.append(renamed(job, former or names.new(name)))
+            base_name = to_job_name(prefix + name)
+            former = next((old for old in stored_names[full_name] if is_numbered_variant(old, base_name)), "")
+            result.append(with_name(job, former or names.generate(name)))
         else:
             result.append(job)
     return result
@@ -111,7 +119,7 @@ def _full_name(job: Mapping[str, Any]) -> str:
     return (job.get("metadata") or {}).get("imported_name", "")
 
 
-def listed_objects(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, Object]]:
+def flatten_lists(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, Object]]:
     """Yield (place, object) for each document. A List is replaced by its items."""
     for place, document in documents:
         if not isinstance(document, dict):
@@ -120,17 +128,17 @@ def listed_objects(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[st
         items = manifest.get("items")
         if str(manifest.get("kind")).endswith("List") and isinstance(items, list):
             listed: list[object] = items
-            yield from listed_objects((f"{place}, items[{index}]", item) for index, item in enumerate(listed))
+            yield from flatten_lists((f"{place}, items[{index}]", item) for index, item in enumerate(listed))
         else:
             yield place, manifest
 
 
-def _convert_cron_job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
+def _convert_cron_job(draft: JobDraft, manifest: Object, names: UniqueNameGenerator, runtime: str) -> None:
     metadata = object_at(manifest, "metadata")
     name = text_at(metadata, "name") or text_at(metadata, "generateName")
     if not name:
         raise ValueError("metadata.name: is missing")
-    draft.name = names.new(name)
+    draft.name = names.generate(name)
     spec = object_at(manifest, "spec")
     job_template = object_at(spec, "jobTemplate", "spec.")
     job = object_at(job_template, "spec", "spec.jobTemplate.")
@@ -138,17 +146,20 @@ def _convert_cron_job(draft: JobDraft, manifest: Object, names: Names, runtime: 
     _convert_policies(draft, spec, job)
     add_executor(draft, job_template, text_at(metadata, "namespace"), runtime)
     texts = {
-        key: text_of(value) or ""
+        key: scalar_text(value) or ""
         for section in ("labels", "annotations")
         for key, value in object_at(metadata, section).items()
     }
     fitting = {key: value for key, value in texts.items() if key and max(len(key), len(value)) <= _MAX_METADATA_CHARS}
     if texts != fitting:
-        draft.note(
+        draft.add_change(
             ChangeKind.LEFT_OUT,
             f"some labels and annotations are too long and are not imported: {', '.join({*texts} - {*fitting})}",
         )
-    draft.document["metadata"] = {**dict(list(fitting.items())[:_MAX_METADATA_ENTRIES]), "imported_from": draft.place}
+    draft.document["metadata"] = {
+        **dict(list(fitting.items())[:_MAX_METADATA_ENTRIES]),
+        "imported_from": draft.location,
+    }
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"
     if text_at(metadata, "name"):
@@ -164,9 +175,11 @@ def _convert_schedule(draft: JobDraft, spec: Object) -> None:
         raise ValueError("spec.schedule: is missing")
     if not zone:
         zone = "UTC"
-        draft.note(ChangeKind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC")
-    if known_zone(zone) is None:
-        raise ValueError(f"spec.timeZone: there is no time zone {zone[:64]!r}: {advice(zone[:64])}")
+        draft.add_change(
+            ChangeKind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC"
+        )
+    if load_zone(zone) is None:
+        raise ValueError(f"spec.timeZone: there is no time zone {zone[:64]!r}: {suggest_zone_name(zone[:64])}")
     is_macro = schedule.startswith("@")
     # Dkron 4 uses the same cron library, so its translation applies, with an extra first field for the seconds.
     with_seconds = schedule if is_macro else f"0 {schedule}"
@@ -175,12 +188,12 @@ def _convert_schedule(draft: JobDraft, spec: Object) -> None:
     if "~" in schedule or (is_macro and schedule.split()[0] not in (*_SCHEDULE_MACROS, "@every")):
         raise ValueError(f"spec.schedule: Kubernetes rejects {schedule!r}")
     try:
-        text, changes = translated(with_seconds, zone, Dialect.V4, job=draft.name, now=0)
+        text, changes = translate_schedule(with_seconds, zone, DkronDialect.V4, job=draft.name, now=0)
     except ValueError as error:
         raise ValueError(f"spec.schedule: {error}") from error
     draft.changes += [change for change in changes if change.kind is not ChangeKind.NAMED_ZONE]
     draft.document |= {"schedule": text.removeprefix("0 ") if not is_macro else text, "timezone": zone}
-    draft.source_fires = controller_fires(schedule, zone)
+    draft.source_fires = make_fire_function(schedule, zone)
 
 
 def split_zone(schedule: str, zone: str) -> tuple[str, str]:
@@ -189,27 +202,29 @@ def split_zone(schedule: str, zone: str) -> tuple[str, str]:
     return (match[2], match[1]) if match else (schedule, zone)
 
 
-def controller_fires(schedule: str, zone: str) -> SourceFires | None:
+def make_fire_function(schedule: str, zone: str) -> SourceFires | None:
     """Return a function that computes a CronJob's fires. Return None for `@every`, which counts from the last fire."""
     if schedule.startswith("@every"):
         return None
-    fields = NAMED.get(schedule, f"0 {schedule}")  # the controller also uses the zone for macros such as @daily
-    return lambda after, count: fires(fields, zone, Dialect.V4, job="", after=after, count=count)
+    fields = NAMED_SCHEDULES.get(
+        schedule, f"0 {schedule}"
+    )  # the controller also uses the zone for macros such as @daily
+    return lambda after, count: dkron_fires(fields, zone, DkronDialect.V4, job="", after=after, count=count)
 
 
 def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
     policy = text_at(spec, "concurrencyPolicy") or "Allow"
     if policy not in _CONCURRENCY_POLICIES:
         raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_CONCURRENCY_POLICIES)}")
-    deadline = whole_at(spec, "startingDeadlineSeconds")
-    window = ANY_AGE if deadline is None else f"{min(deadline, 3650 * 86400)}s"
+    deadline = integer_at(spec, "startingDeadlineSeconds")
+    window = UNLIMITED_CATCHUP_WINDOW if deadline is None else f"{min(deadline, 3650 * 86400)}s"
     concurrency = _CONCURRENCY_POLICIES[policy]
     if policy == "Forbid" and deadline is not None and _has_gap_over(draft, deadline * SECOND):
         # dkronpy's queued runs have no deadline, so skipping the fire is closer to what Kubernetes does.
         concurrency = "forbid"
         late = f"Forbid started a fire up to {deadline} s late when the earlier run had ended"
-        draft.note(ChangeKind.MEANING, f"{late} (startingDeadlineSeconds); here it is skipped")
-    retries = whole_at(job, "backoffLimit")
+        draft.add_change(ChangeKind.MEANING, f"{late} (startingDeadlineSeconds); here it is skipped")
+    retries = integer_at(job, "backoffLimit")
     # The default of 6 retries and their delays are those of Kubernetes' Job controller.
     draft.document |= {
         "concurrency": concurrency,
@@ -219,7 +234,7 @@ def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
         "disabled": boolean_at(spec, "suspend"),
     }
     if retries is not None and retries > 100:
-        draft.note(ChangeKind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
+        draft.add_change(ChangeKind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
 
 
 def _has_gap_over(draft: JobDraft, span: DurationNs) -> bool:

@@ -8,11 +8,11 @@ from collections.abc import Mapping
 from typing import Final, cast
 
 from dkronpy.core.values.fields import check_env_name
-from dkronpy.core.values.scalars import text_of
+from dkronpy.core.values.scalars import scalar_text
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.mapped import JobDraft, argument_list
-from dkronpy.util.files.documents import with_texts
+from dkronpy.features.migration.importer.imported_job import JobDraft, build_argv_config
+from dkronpy.util.files.documents import floats_to_text
 from dkronpy.util.kubernetes.objects import Object, object_at
 
 # ---- Reads the fields of Kubernetes' objects. The functions raise ValueError that names the field.
@@ -37,7 +37,7 @@ def text_at(source: Object, key: str) -> str:
     value = source.get(key)
     if value is None:
         return ""
-    if (text := text_of(value)) is None:
+    if (text := scalar_text(value)) is None:
         raise ValueError(f"{key}: must be a string")
     return text
 
@@ -49,7 +49,7 @@ def boolean_at(source: Object, key: str) -> bool:
     return _YAML_BOOLEANS.get(text.lower(), False)
 
 
-def whole_at(source: Object, key: str) -> int | None:
+def integer_at(source: Object, key: str) -> int | None:
     text = text_at(source, key)
     if text and not re.fullmatch(r"(?:0|[1-9][0-9]{0,17})(?:\.0+)?", text, re.ASCII):
         raise ValueError(f"{key}: must be a whole number from 0")
@@ -60,12 +60,12 @@ def note_left_out(draft: JobDraft, section: Object, imported: frozenset[str], pa
     """Report the fields of an object that are not imported."""
     for key, value in section.items():
         if key not in imported and value not in (None, [], {}) and _DEFAULT_VALUES.get(key) != value:
-            draft.note(ChangeKind.LEFT_OUT, f"{path}{key} is not imported")
+            draft.add_change(ChangeKind.LEFT_OUT, f"{path}{key} is not imported")
 
 
 # ---- Converts the pod to a job that still runs in Kubernetes, or to a command on a dkronpy node.
 
-CLUSTER: Final = "kubernetes"
+KUBERNETES_RUNTIME: Final = "kubernetes"
 """With this `--runtime`, the whole pod is kept, and the executor of the same name runs it."""
 _VARIABLE_PATTERN: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
 _IMPORTED_POD_FIELDS: Final = frozenset({"containers", "restartPolicy", "terminationGracePeriodSeconds"})
@@ -80,21 +80,25 @@ def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime:
     containers = objects_at(pod, "containers")
     if not containers:
         raise ValueError("template.spec.containers: is missing: write at least one container")
-    if runtime == CLUSTER:
-        executor, config = CLUSTER, _build_kubernetes_config(job_template, namespace)
+    if runtime == KUBERNETES_RUNTIME:
+        executor, config = KUBERNETES_RUNTIME, _build_kubernetes_config(job_template, namespace)
     elif not runtime and (len(containers) > 1 or not containers[0].get("command")):
-        executor, config = CLUSTER, _build_kubernetes_config(job_template, namespace)
+        executor, config = KUBERNETES_RUNTIME, _build_kubernetes_config(job_template, namespace)
         reason = "it has several containers" if len(containers) > 1 else "its command is inside its image"
-        draft.note(ChangeKind.MEANING, f"{reason}, so it still runs in the cluster: its nodes must be agents there")
+        draft.add_change(
+            ChangeKind.MEANING, f"{reason}, so it still runs in the cluster: its nodes must be agents there"
+        )
     else:
         executor, config = "shell", _build_shell_config(draft, pod, runtime)
-    if (limit := whole_at(job, "activeDeadlineSeconds")) is not None:
+    if (limit := integer_at(job, "activeDeadlineSeconds")) is not None:
         config["timeout"] = f"{limit}s"
-        draft.note(ChangeKind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one")
-    grace = whole_at(pod, "terminationGracePeriodSeconds")
+        draft.add_change(
+            ChangeKind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one"
+        )
+    grace = integer_at(pod, "terminationGracePeriodSeconds")
     config["kill_grace"] = f"{30 if grace is None else grace}s"
     if text_at(pod, "restartPolicy") == "OnFailure":
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING, "restartPolicy: OnFailure restarted the container in its pod; here it is a retry"
         )
     draft.document |= {"executor": executor, "executor_config": config}
@@ -107,7 +111,7 @@ def _build_kubernetes_config(job_template: Object, namespace: str) -> Json:
         template = {"metadata": metadata, **template}
     if metadata := _extract_metadata(job_template):
         template = {"metadata": metadata, "spec": {"template": template}}
-    config = {"template": json.dumps(with_texts(template), ensure_ascii=False, indent=2)}
+    config = {"template": json.dumps(floats_to_text(template), ensure_ascii=False, indent=2)}
     return {**config, "namespace": namespace} if namespace else config
 
 
@@ -132,12 +136,12 @@ def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
         line = [*runtime.split(), "run", "--rm", *(f"--env={name}" for name in env)]
         line += [f"--workdir={folder}"] if folder else []
         line += [f"--entrypoint={command[0]}"] if command else []
-        config = argument_list([*line, image, *command[1:], *arguments], env)
+        config = build_argv_config([*line, image, *command[1:], *arguments], env)
     else:
-        config = argument_list([*command, *arguments], env)
+        config = build_argv_config([*command, *arguments], env)
         if folder:
             config["cwd"] = folder
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING,
             f"it ran in the image {image}; here the command must be installed on the nodes, unless you set --runtime",
         )
@@ -156,7 +160,7 @@ def _convert_env(draft: JobDraft, container: Object) -> dict[str, str]:
             raise ValueError(f"template.spec.containers[0].env[{index}].name: {error}") from error
         if "valueFrom" in entry:
             source = next(iter(object_at(entry, "valueFrom")), "nothing")
-            draft.note(
+            draft.add_change(
                 ChangeKind.LEFT_OUT, f"env {name} came from {source}, which the import can't read: set it yourself"
             )
         else:
@@ -166,7 +170,7 @@ def _convert_env(draft: JobDraft, container: Object) -> dict[str, str]:
 
 def _read_arguments(container: Object, key: str, env: Mapping[str, str]) -> list[str]:
     value: object = container.get(key) or []
-    words = [text_of(word) for word in cast("list[object]", value)] if isinstance(value, list) else [None]
+    words = [scalar_text(word) for word in cast("list[object]", value)] if isinstance(value, list) else [None]
     if None in words:
         raise ValueError(f"template.spec.containers[0].{key}: must be a list of strings")
     return [_expand_variables(word, env) for word in words if word is not None]

@@ -13,10 +13,10 @@ import msgspec
 
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
-from dkronpy.features.migration.model.move import Observation, OldRun, Subject
-from dkronpy.features.migration.sources.kubernetes.importer import controller_fires, split_zone
+from dkronpy.features.migration.model.migration import MigratingJob, Observation, OldRun
+from dkronpy.features.migration.sources.kubernetes.importer import make_fire_function, split_zone
 
-SWITCHED: Final = "dkronpy/switched"
+CUTOVER_ANNOTATION: Final = "dkronpy/switched"
 """This annotation on a CronJob says when dkronpy last suspended or resumed it."""
 _SCHEDULED_ANNOTATION: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 """Since Kubernetes 1.28, this annotation on a Job has its fire."""
@@ -115,7 +115,7 @@ class CronJob(msgspec.Struct):
     status: _CronStatus = msgspec.field(default_factory=_CronStatus)
 
     @classmethod
-    def guessed(cls, subject: Subject) -> CronJob:
+    def make_placeholder(cls, subject: MigratingJob) -> CronJob:
         """Return a stand-in for a CronJob whose Jobs are in a saved file without it. Its history limits are unknown, so
         they are set to 1: any Job older than those in the file may have been deleted."""
         spec = _CronSpec(subject.counterpart.schedule or "@every", subject.job.timezone)
@@ -123,15 +123,15 @@ class CronJob(msgspec.Struct):
         return cls(_ObjectMeta(subject.counterpart.name), spec)
 
     @property
-    def created(self) -> TimeNs:
+    def created_at(self) -> TimeNs:
         return _parse_time(self.metadata.creation_timestamp)
 
     @property
-    def switched(self) -> TimeNs:
-        return _parse_time(self.metadata.annotations.get(SWITCHED))
+    def cutover_at(self) -> TimeNs:
+        return _parse_time(self.metadata.annotations.get(CUTOVER_ANNOTATION))
 
     @property
-    def scheduled(self) -> TimeNs:
+    def last_scheduled_at(self) -> TimeNs:
         """The controller starts no more Jobs for fires up to this time."""
         return _parse_time(self.status.last_schedule_time)
 
@@ -142,28 +142,28 @@ class CronJob(msgspec.Struct):
 
     def fires(self, after: TimeNs, count: int) -> list[TimeNs] | None:
         """Return the next `count` fires, or None if they can't be computed."""
-        fires = controller_fires(split_zone(self.spec.schedule, "")[0], self.zone or "UTC")
+        fires = make_fire_function(split_zone(self.spec.schedule, "")[0], self.zone or "UTC")
         return fires(after, count) if fires else None
 
     def last_fire(self, jobs: Iterable[BatchJob]) -> TimeNs:
         """Return the newest fire that the CronJob has started, or that it was set to skip."""
-        return max([self.scheduled, *(job.fire or 0 for job in jobs)])
+        return max([self.last_scheduled_at, *(job.fire or 0 for job in jobs)])
 
     def next_fire(self, jobs: Iterable[BatchJob], now: TimeNs) -> TimeNs | None:
         """Return the oldest fire that the CronJob can still start, which may be overdue, or None if that is unknown."""
         deadline = self.spec.starting_deadline_seconds
         expired = 0 if deadline is None else now - (deadline + 1) * SECOND
-        fires = self.fires(max(self.last_fire(jobs), self.created, expired), 1)
+        fires = self.fires(max(self.last_fire(jobs), self.created_at, expired), 1)
         return fires[0] if fires else None
 
 
-def observation_of(subject: Subject, cron_job: CronJob, jobs: Sequence[BatchJob], until: TimeNs) -> Observation:
+def build_observation(subject: MigratingJob, cron_job: CronJob, jobs: Sequence[BatchJob], until: TimeNs) -> Observation:
     """Return a CronJob's runs, without exit codes and output, and the period for which the list is complete."""
     runs = [job.run for job in jobs if job.fire is not None]
-    last = cron_job.scheduled
-    if last > cron_job.switched and all(run.fire != last for run in runs):  # the last Job has been deleted
+    last = cron_job.last_scheduled_at
+    if last > cron_job.cutover_at and all(run.fire != last for run in runs):  # the last Job has been deleted
         runs.append(OldRun(last, fire=last))
-    since = max(subject.since, cron_job.created)
+    since = max(subject.since, cron_job.created_at)
     deleted_until = _find_cleanup_horizon(cron_job, jobs, until)
     # An old fire without a Job may have run and been cleaned up. The period then begins after such fires.
     if deleted_until > since:
@@ -176,7 +176,7 @@ def observation_of(subject: Subject, cron_job: CronJob, jobs: Sequence[BatchJob]
 
 def _find_cleanup_horizon(cron_job: CronJob, jobs: Sequence[BatchJob], now: TimeNs) -> TimeNs:
     """Return the time up to which Kubernetes may have deleted Jobs."""
-    spec, last = cron_job.spec, cron_job.scheduled
+    spec, last = cron_job.spec, cron_job.last_scheduled_at
     times = [last if spec.concurrency_policy == "Replace" else 0]
     if (ttl := spec.job_template.spec.ttl_seconds_after_finished) is not None:
         times.append(min(last, now - ttl * SECOND))

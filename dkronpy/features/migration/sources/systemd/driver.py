@@ -15,19 +15,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.schedule.base import Shifted
-from dkronpy.core.values.scalars import as_switch
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.schedule.base import ShiftedSchedule
+from dkronpy.core.values.scalars import as_bool
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, Subject, Switched
-from dkronpy.features.migration.sources.contract import Driver
+from dkronpy.features.migration.model.migration import Counterpart, CutoverResult, MigratingJob, Observation, OldRun
+from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.journal import JournalEntry, JournalError, parse_journal
-from dkronpy.features.migration.sources.systemd.oncalendar import parse_calendar
+from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
 from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager, SystemctlError, TimerState
-from dkronpy.features.migration.sources.systemd.unit_files import TIMES, time_span
-from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, Timing, unit_of
+from dkronpy.features.migration.sources.systemd.unit_files import TRIGGER_SETTINGS, parse_time_span
+from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, TimerTiming, unit_of
 
 _JOURNAL_LAG_NS: Final = 2 * SECOND
 """How long an entry may take to reach the journal."""
@@ -37,11 +37,11 @@ _EXPECTED_ERRORS: Final = (SystemctlError, JournalError, ValueError)
 _BY_HAND_HINT: Final = "switch it yourself, with --by-hand"
 
 
-class SystemdDriver(Driver):
-    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+class SystemdDriver(SchedulerDriver):
+    def observe(self, subjects: Sequence[MigratingJob]) -> list[Observation]:
         return [_observe(subject) for subject in subjects]
 
-    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], timezone: str) -> list[Observation]:
         machines: defaultdict[str, list[JournalEntry]] = defaultdict(list)
         try:
             for entry in parse_journal(data.splitlines()):
@@ -55,10 +55,10 @@ class SystemdDriver(Driver):
             observations += (replace(copy, node=machine) for copy in copies if copy is not None)
         return observations
 
-    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return [_attempt(subject, _check_resume if active else _check_stop, begun=False) for subject in subjects]
 
-    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+    def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return [_attempt(subject, _resume if active else _stop, begun=True) for subject in subjects]
 
 
@@ -67,28 +67,28 @@ DRIVER: Final = SystemdDriver()
 # ---- What a timer did.
 
 
-def _observe(subject: Subject) -> Observation:
+def _observe(subject: MigratingJob) -> Observation:
     name, counterpart = subject.job.name, subject.counterpart
     until = time.time_ns() - _JOURNAL_LAG_NS
     try:
         manager = ServiceManager(counterpart.user)
-        timer = manager.timer(counterpart.name)
-        if timer.missing:
+        timer = manager.read_timer(counterpart.name)
+        if timer.is_missing:
             return Observation(name, subject.since, max(subject.since, until), absent=True)
         timing = timer.timing()
         since = max(subject.since, manager.journal_start())
         # A masked timer has no service.
         running = bool(timing.service) and manager.is_running(timing.service)
-        log = manager.log(timer.name, timing.service, since - timing.reach)
+        log = manager.read_log(timer.name, timing.service, since - timing.max_start_delay)
     except _EXPECTED_ERRORS as error:
         return Observation(name, problem=str(error))
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
-    runs = log.scheduled(timing, since - timing.reach, active=timer.active)
+    runs = log.scheduled_runs(timing, since - timing.max_start_delay, active=timer.is_active)
     return _build_observation(name, since, until, runs, timing)
 
 
-def _observe_entries(subject: Subject, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
+def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
     """Return what one machine's entries say about a timer; None if they don't mention it."""
     name, counterpart, user = subject.job.name, subject.counterpart, bool(subject.counterpart.user)
     try:
@@ -98,26 +98,29 @@ def _observe_entries(subject: Subject, entries: Sequence[JournalEntry], zone: st
     unit_entries = [entry for entry in entries if unit_of(entry, user=user) in (counterpart.name, timing.service)]
     if not unit_entries:
         return None
-    log = TimerLog.of(unit_entries, counterpart.name, user=user)
-    runs = log.scheduled(timing, entries[0].time - timing.reach, active=True)
+    log = TimerLog.from_entries(unit_entries, counterpart.name, user=user)
+    runs = log.scheduled_runs(timing, entries[0].time - timing.max_start_delay, active=True)
     return _build_observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
 
 
-def _imported_timing(counterpart: Counterpart, zone: str) -> Timing:
+def _imported_timing(counterpart: Counterpart, zone: str) -> TimerTiming:
     """Parse the timer's settings as the import stored them: `OnCalendar=daily; AccuracySec=1h`. Raises ValueError."""
     pairs = [(key, text) for key, _, text in (setting.partition("=") for setting in counterpart.schedule.split("; "))]
     settings = {"Unit": f"{counterpart.name.removesuffix('.timer')}.service", "AccuracySec": "1min", **dict(pairs)}
-    return Timing(
+    return TimerTiming(
         settings["Unit"],
-        tuple(parse_calendar(text) for key, text in pairs if key == "OnCalendar"),
+        tuple(parse_on_calendar(text) for key, text in pairs if key == "OnCalendar"),
         zone,
-        sum(time_span(settings.get(key, "0")) for key in ("AccuracySec", "RandomizedDelaySec")),
-        relative="OnCalendar" not in settings or any(key in TIMES and key != "OnCalendar" for key in settings),
-        persistent=as_switch(settings.get("Persistent", "")) is True,
+        sum(parse_time_span(settings.get(key, "0")) for key in ("AccuracySec", "RandomizedDelaySec")),
+        relative="OnCalendar" not in settings
+        or any(key in TRIGGER_SETTINGS and key != "OnCalendar" for key in settings),
+        persistent=as_bool(settings.get("Persistent", "")) is True,
     )
 
 
-def _build_observation(job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: Timing) -> Observation:
+def _build_observation(
+    job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: TimerTiming
+) -> Observation:
     zones = {calendar.zone or timing.zone for calendar in timing.calendars}
     within = tuple(run for run in runs if since < run.started <= until)
     return Observation(job, since, max(since, until), within, timezone=zones.pop() if len(zones) == 1 else "")
@@ -125,84 +128,84 @@ def _build_observation(job: str, since: TimeNs, until: TimeNs, runs: Iterable[Ol
 
 # ---- Stops and resumes a timer.
 
-_CutoverStep = Callable[[Subject, ServiceManager, TimerState], Switched]
+_CutoverStep = Callable[[MigratingJob, ServiceManager, TimerState], CutoverResult]
 
 
-def _attempt(subject: Subject, step: _CutoverStep, *, begun: bool) -> Switched:
+def _attempt(subject: MigratingJob, step: _CutoverStep, *, begun: bool) -> CutoverResult:
     """Run a step. Once a cutover has `begun`, a failed step may have changed the timer, so it must be repeated."""
     name = subject.job.name
     try:
         manager = ServiceManager(subject.counterpart.user)
-        timer = manager.timer(subject.counterpart.name)
-        return Switched(name, absent=True) if timer.missing else step(subject, manager, timer)
+        timer = manager.read_timer(subject.counterpart.name)
+        return CutoverResult(name, absent=True) if timer.is_missing else step(subject, manager, timer)
     except _EXPECTED_ERRORS as error:
-        return Switched(name, waiting=str(error)) if begun else Switched(name, refused=str(error))
+        return CutoverResult(name, waiting=str(error)) if begun else CutoverResult(name, refused=str(error))
 
 
-def _check_stop(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
+def _check_stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
     job, now, timing = subject.job, time.time_ns(), timer.timing()
     if refused := _find_refusal_reason(manager, timer, active=False):
-        return Switched(job.name, refused=refused)
+        return CutoverResult(job.name, refused=refused)
     manager.journal_start()  # fail early if the journal, which will have the cutover time, is unreadable
     if in_flight := _describe_run_in_flight(job, manager, timing):
-        return Switched(job.name, waiting=in_flight)
+        return CutoverResult(job.name, waiting=in_flight)
     if (fire := _pending_fire(job, timer, now)) and fire + timing.delay > now + _MAX_CUTOVER_WAIT_NS:
-        return Switched(job.name, waiting=_describe_pending_fire(timer, fire))
-    cut = _to_job_time(job, timer.triggered)
-    return Switched(job.name, waiting=_describe_spread_delay(cut, now + _MAX_CUTOVER_WAIT_NS))
+        return CutoverResult(job.name, waiting=_describe_pending_fire(timer, fire))
+    cut = _to_job_time(job, timer.triggered_at)
+    return CutoverResult(job.name, waiting=_describe_spread_delay(cut, now + _MAX_CUTOVER_WAIT_NS))
 
 
-def _stop(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
+def _stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
     job, timing = subject.job, timer.timing()
-    if timer.active:
+    if timer.is_active:
         if refused := _find_refusal_reason(manager, timer, active=False):
-            return Switched(job.name, refused=refused)
+            return CutoverResult(job.name, refused=refused)
         if fire := _pending_fire(job, timer, subject.since):
-            return Switched(job.name, waiting=_describe_pending_fire(timer, fire))
+            return CutoverResult(job.name, waiting=_describe_pending_fire(timer, fire))
         if manager.is_queued(timing.service):  # a later start would look like a manual one
-            return Switched(job.name, waiting=f"{timing.service} is about to start")
+            return CutoverResult(job.name, waiting=f"{timing.service} is about to start")
     if timer.properties["UnitFileState"] == "enabled":
-        manager.tell("disable", timer.name)  # first, so that no reboot starts it again
-    if timer.active:
-        manager.tell("stop", timer.name)
+        manager.control("disable", timer.name)  # first, so that no reboot starts it again
+    if timer.is_active:
+        manager.control("stop", timer.name)
     if in_flight := _describe_run_in_flight(job, manager, timing):
-        return Switched(job.name, waiting=in_flight)
+        return CutoverResult(job.name, waiting=in_flight)
     manager.flush_journal()
-    log = manager.log(timer.name, timing.service, subject.since - _spread_shift(job))
-    return _finish(subject, max(timer.triggered, log.last_trigger(manager.booted())))
+    log = manager.read_log(timer.name, timing.service, subject.since - _spread_shift(job))
+    return _finish(subject, max(timer.triggered_at, log.last_trigger(manager.read_boot_time())))
 
 
-def _check_resume(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
+def _check_resume(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
     job, now = subject.job, time.time_ns()
     if refused := _find_refusal_reason(manager, timer, active=True):
-        return Switched(job.name, refused=refused)
+        return CutoverResult(job.name, refused=refused)
     manager.journal_start()
-    return Switched(job.name, waiting=_describe_spread_delay(_to_job_time(job, now), now + _MAX_CUTOVER_WAIT_NS))
+    return CutoverResult(job.name, waiting=_describe_spread_delay(_to_job_time(job, now), now + _MAX_CUTOVER_WAIT_NS))
 
 
-def _resume(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
-    if not timer.active:
+def _resume(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
+    if not timer.is_active:
         if refused := _find_refusal_reason(manager, timer, active=True):
-            return Switched(subject.job.name, refused=refused)
+            return CutoverResult(subject.job.name, refused=refused)
         manager.forget_last_trigger(timer.name)  # first, so that it doesn't catch up after a reboot either
         if timer.properties["UnitFileState"] == "static":  # it has no [Install], so it was linked by hand
-            manager.tell("add-wants", "timers.target", timer.name)
+            manager.control("add-wants", "timers.target", timer.name)
         else:
-            manager.tell("enable", timer.name)
-        manager.tell("start", timer.name)
-        timer = manager.timer(timer.name)
-        if not timer.active:
-            return Switched(subject.job.name, waiting=f"{timer.name} doesn't start: see `systemctl status`")
+            manager.control("enable", timer.name)
+        manager.control("start", timer.name)
+        timer = manager.read_timer(timer.name)
+        if not timer.is_active:
+            return CutoverResult(subject.job.name, waiting=f"{timer.name} doesn't start: see `systemctl status`")
     # The timer may have been started again since, as by a reboot.
-    starts = manager.log(timer.name, timer.properties["Unit"], subject.since).starts
-    return _finish(subject, min([timer.activated, *(start for start in starts if start > subject.since)]))
+    starts = manager.read_log(timer.name, timer.properties["Unit"], subject.since).starts
+    return _finish(subject, min([timer.activated_at, *(start for start in starts if start > subject.since)]))
 
 
 def _find_refusal_reason(manager: ServiceManager, timer: TimerState, *, active: bool) -> str:
     """Return why the timer can't be resumed, or without `active` stopped for good."""
     properties, name = timer.properties, timer.name
     state = properties["UnitFileState"]
-    if not manager.obeys:
+    if not manager.can_control:
         return f"only root may switch {name}: run the agent as root, or {_BY_HAND_HINT}"
     if properties["RefuseManualStart" if active else "RefuseManualStop"] == "yes":
         return f"{name} refuses to be {'started' if active else 'stopped'} on request: change that, or {_BY_HAND_HINT}"
@@ -220,42 +223,42 @@ def _find_refusal_reason(manager: ServiceManager, timer: TimerState, *, active: 
 
 def _pending_fire(job: Job, timer: TimerState, until: TimeNs) -> TimeNs:
     """Return the timer's next fire if it is due by `until`, so that the cluster won't run it. Otherwise return 0."""
-    if not timer.active:
+    if not timer.is_active:
         return 0
-    fire = next(timer.timing().fires(timer.triggered or timer.activated), 0)
+    fire = next(timer.timing().fires(timer.triggered_at or timer.activated_at), 0)
     return fire if fire + _spread_shift(job) <= until else 0
 
 
 def _describe_pending_fire(timer: TimerState, fire: TimeNs) -> str:
-    return f"{timer.name} has yet to trigger its fire of {rfc3339(fire)}"
+    return f"{timer.name} has yet to trigger its fire of {format_rfc3339(fire)}"
 
 
-def _describe_run_in_flight(job: Job, manager: ServiceManager, timing: Timing) -> str:
+def _describe_run_in_flight(job: Job, manager: ServiceManager, timing: TimerTiming) -> str:
     if not job.may_overlap and timing.service and manager.is_running(timing.service):
         return f"{timing.service} is still running"
     return ""
 
 
-def _finish(subject: Subject, moment: TimeNs) -> Switched:
+def _finish(subject: MigratingJob, moment: TimeNs) -> CutoverResult:
     """Return the result for a timer that has stopped, or resumed, with the fires after `moment`."""
     cut = max(subject.since, _to_job_time(subject.job, moment))
     if cut > subject.since and (waiting := _describe_spread_delay(cut, time.time_ns())):
-        return Switched(subject.job.name, waiting=waiting)
-    return Switched(subject.job.name, cut=cut)
+        return CutoverResult(subject.job.name, waiting=waiting)
+    return CutoverResult(subject.job.name, cut=cut)
 
 
 def _to_job_time(job: Job, moment: TimeNs) -> TimeNs:
     """Convert a cutover time from the timer's schedule to the job's, whose fires `spread` shifts to later times."""
-    cut, schedule, latest = moment, compiled(job), moment + _spread_shift(job)
+    cut, schedule, latest = moment, compile_schedule(job), moment + _spread_shift(job)
     while (fire := schedule.next(cut)) is not None and fire <= latest:
         cut = fire
     return cut
 
 
 def _spread_shift(job: Job) -> DurationNs:
-    schedule = compiled(job)
-    return schedule.shift if isinstance(schedule, Shifted) else 0
+    schedule = compile_schedule(job)
+    return schedule.shift if isinstance(schedule, ShiftedSchedule) else 0
 
 
 def _describe_spread_delay(cut: TimeNs, limit: TimeNs) -> str:
-    return f"the job's `spread` delays its current fire until {rfc3339(cut)}" if cut > limit else ""
+    return f"the job's `spread` delays its current fire until {format_rfc3339(cut)}" if cut > limit else ""

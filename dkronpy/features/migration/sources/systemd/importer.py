@@ -11,46 +11,66 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.model.names import Names
+from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.mapped import ANY_AGE, JobDraft, Mapped, SourceFires
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
-from dkronpy.features.migration.sources.systemd.oncalendar import Calendar, parse_calendar
-from dkronpy.features.migration.sources.systemd.unit_commands import Specifiers
-from dkronpy.features.migration.sources.systemd.unit_files import TIMES, Setting, Unit, UnitError, bare, time_span
-from dkronpy.features.migration.sources.systemd.unit_places import SYSTEM, UnitPath, unit_path
+from dkronpy.features.migration.importer.imported_job import (
+    UNLIMITED_CATCHUP_WINDOW,
+    ImportedJob,
+    JobDraft,
+    SourceFires,
+)
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.systemd.oncalendar import OnCalendar, parse_on_calendar
+from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander
+from dkronpy.features.migration.sources.systemd.unit_files import (
+    TRIGGER_SETTINGS,
+    SystemdUnit,
+    UnitError,
+    UnitSetting,
+    parse_time_span,
+    reject_quotes,
+)
+from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS, UnitSearchPath, find_search_path
 from dkronpy.features.migration.sources.systemd.unit_service import add_service, report_left_out
 
 _SUPPORTED_SETTINGS: Final = frozenset(
-    {*TIMES, "Unit", "RandomizedDelaySec", "FixedRandomDelay", "RandomizedOffsetSec", "Persistent", "AccuracySec"}
+    {
+        *TRIGGER_SETTINGS,
+        "Unit",
+        "RandomizedDelaySec",
+        "FixedRandomDelay",
+        "RandomizedOffsetSec",
+        "Persistent",
+        "AccuracySec",
+    }
 )
-_TIMING_SETTINGS: Final = (*TIMES, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
+_TIMING_SETTINGS: Final = (*TRIGGER_SETTINGS, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
 """The settings that are needed to recognise a timer's runs in a copy of the journal."""
 _STARTUP_SETTINGS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
 _INTERVAL_SETTINGS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
 _EVENT_SETTINGS: Final = ("OnClockChange", "OnTimezoneChange")
 
 
-def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[Mapped]:
+def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[ImportedJob]:
     """Return the job of each timer, as systemd would load it: a file in /etc replaces one in /usr/lib. Its service must
     be in the same directory or in one of systemd's on the same machine. A name alone is a timer of this machine.
 
     Raises OSError if a timer can't be read."""
-    names = Names(prefix)
-    jobs: list[Mapped] = []
+    names = UniqueNameGenerator(prefix)
+    jobs: list[ImportedJob] = []
     seen: set[Path] = set()
     for argument in paths:
         by_name = str(argument) == argument.name and not os.path.lexists(argument)
-        search_path = UnitPath(SYSTEM) if by_name else unit_path(argument)
+        search_path = UnitSearchPath(SYSTEM_UNIT_DIRS) if by_name else find_search_path(argument)
         path = search_path.find(argument.name) or argument
         unit = path.with_name(argument.name)
         if unit in seen:
             continue
         seen.add(unit)
-        draft = JobDraft(names.new(argument.stem), "systemd", str(path))
+        draft = JobDraft(names.generate(argument.stem), "systemd", str(path))
         try:
             if argument.suffix != ".timer":
                 raise UnitError(f"{argument} is not a timer: name files that end with .timer")
@@ -60,14 +80,14 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[Mapped]
             _convert_timer(draft, search_path.load(argument.name, path), search_path, now)
         except ValueError as error:
             draft.problem = str(error)
-        jobs.append(draft.done())
+        jobs.append(draft.build())
     return jobs
 
 
-def _convert_timer(draft: JobDraft, timer: Unit, search_path: UnitPath, now: TimeNs) -> None:
+def _convert_timer(draft: JobDraft, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
-    expand = Specifiers(timer)
+    expand = SpecifierExpander(timer)
     _set_schedule(draft, timer, expand, now)
     service = _load_service(timer, search_path, expand)
     add_service(draft, service)
@@ -79,7 +99,7 @@ def _convert_timer(draft: JobDraft, timer: Unit, search_path: UnitPath, now: Tim
     draft.counterpart = _build_counterpart(timer, search_path.folders[0], expand)
 
 
-def _build_counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counterpart | None:
+def _build_counterpart(timer: SystemdUnit, folder: Path, expand: SpecifierExpander) -> Counterpart | None:
     """Return the reference by which the cluster finds the timer later; None for a user timer whose owner is unknown."""
     if timer.owner is None and folder.match("systemd/user"):
         return None
@@ -88,15 +108,15 @@ def _build_counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counter
     return Counterpart(OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings))
 
 
-def _description(unit: Unit) -> str:
+def _description(unit: SystemdUnit) -> str:
     text = unit.last("Unit", "Description").text
     try:
-        return Specifiers(unit)(text)
+        return SpecifierExpander(unit)(text)
     except UnitError:  # such as "fill up to 80 % of the disk"
         return text
 
 
-def _load_service(timer: Unit, search_path: UnitPath, expand: Specifiers) -> Unit:
+def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: SpecifierExpander) -> SystemdUnit:
     """Return the service that a timer starts."""
     name = timer.last("Timer", "Unit", f"{timer.name.removesuffix('.timer')}.service").read(expand)
     if not name.endswith(".service"):
@@ -107,26 +127,31 @@ def _load_service(timer: Unit, search_path: UnitPath, expand: Specifiers) -> Uni
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
-def _set_schedule(draft: JobDraft, timer: Unit, expand: Specifiers, now: TimeNs) -> None:
-    settings = {key: values for key in TIMES if (values := timer.all("Timer", key))}
+def _set_schedule(draft: JobDraft, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
+    settings = {key: values for key in TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
-    calendars = [each.read(lambda text: parse_calendar(bare(expand(text)))) for each in settings.get("OnCalendar", ())]
-    entries = [(text, calendar.zone) for calendar in calendars for text in calendar.schedules(now)]
-    machine_zone = timer.machine.copied_zone()
+    calendars = [
+        each.read(lambda text: parse_on_calendar(reject_quotes(expand(text))))
+        for each in settings.get("OnCalendar", ())
+    ]
+    entries = [(text, calendar.zone) for calendar in calendars for text in calendar.to_schedules(now)]
+    machine_zone = timer.machine.read_copied_zone()
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
-        draft.note(ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd")
+        draft.add_change(
+            ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd"
+        )
     elif not all(calendar.zone for calendar in calendars):
         zone_text = f"its machine's ({machine_zone})" if machine_zone else "its machine's"
         text = f"it has no time zone: systemd used {zone_text}, and this server uses its own ({local_zone()})"
-        draft.note(ChangeKind.ZONE, text)
+        draft.add_change(ChangeKind.ZONE, text)
     repeats = [each for key in _INTERVAL_SETTINGS for each in settings.get(key, ())]
     entries += [(_convert_interval(draft, each), "") for each in repeats]
     starts = [key for key in _STARTUP_SETTINGS if key in settings]
     if starts:
         text = f"{', '.join(starts)}: jobs can't run when the machine, systemd or a timer starts"
-        draft.note(
+        draft.add_change(
             ChangeKind.LEFT_OUT if entries else ChangeKind.NO_TIMES,
             text if entries else f"{text}: it becomes @manually",
         )
@@ -137,30 +162,30 @@ def _set_schedule(draft: JobDraft, timer: Unit, expand: Specifiers, now: TimeNs)
         draft.document |= {"schedule": text, "timezone": zone}
     delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
-        draft.document["catchup"] = {"window": ANY_AGE, "policy": "latest"}
+        draft.document["catchup"] = {"window": UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
     if not repeats and not delayed:
         draft.source_fires = _source_fires(calendars, machine_zone)
 
 
-def _source_fires(calendars: Sequence[Calendar], zone: str) -> SourceFires:
+def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> SourceFires:
     return lambda after, count: sorted({time for each in calendars for time in each.fires(after, count, zone)})[:count]
 
 
-def _convert_interval(draft: JobDraft, setting: Setting) -> str:
+def _convert_interval(draft: JobDraft, setting: UnitSetting) -> str:
     """Return the `@every` schedule that replaces an interval counted from the unit's last start or end."""
-    span = max(setting.read(time_span) // SECOND, 1) * SECOND
+    span = max(setting.read(parse_time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
     shown = f"{setting.key}={setting.text}"
-    draft.note(
+    draft.add_change(
         ChangeKind.EVERY, f"{shown} counted from {since}; here it counts from 1970, so runs and restarts shift nothing"
     )
     return f"@every {format_duration(span)}"
 
 
-def _set_spread(draft: JobDraft, timer: Unit) -> bool:
+def _set_spread(draft: JobDraft, timer: SystemdUnit) -> bool:
     """Convert the timer's random delays into the job's `spread`. Return whether the timer has any."""
     spans = {
-        key: timer.last("Timer", key, "0").read(time_span) // SECOND * SECOND
+        key: timer.last("Timer", key, "0").read(parse_time_span) // SECOND * SECOND
         for key in ("RandomizedDelaySec", "RandomizedOffsetSec")
     }
     keys = [key for key, span in spans.items() if span]
@@ -168,16 +193,16 @@ def _set_spread(draft: JobDraft, timer: Unit) -> bool:
         draft.document["spread"] = format_duration(sum(spans.values()))
         fixed = keys == ["RandomizedOffsetSec"] or _is_true(timer, "FixedRandomDelay")
         how = "depended on the timer and the machine" if fixed else "changed for each fire"
-        draft.note(
+        draft.add_change(
             ChangeKind.CHANCE, f"{' and '.join(keys)} {how}; here it is derived from the job's name and never changes"
         )
     if accuracy := timer.last("Timer", "AccuracySec").text:
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING,
             f"AccuracySec={accuracy} let systemd start it later to save power; here it starts on time",
         )
     return bool(keys)
 
 
-def _is_true(timer: Unit, key: str) -> bool:
-    return as_switch(timer.last("Timer", key).text) is True
+def _is_true(timer: SystemdUnit, key: str) -> bool:
+    return as_bool(timer.last("Timer", key).text) is True

@@ -15,7 +15,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 
 FIRST_YEAR, LAST_YEAR = 1970, 2199
@@ -42,12 +42,12 @@ _WEEKDAY_ABBREVIATIONS: Final = frozenset(day[:3] for day in _WEEKDAY_NAMES)
 _MAX_SCHEDULES: Final = 20
 
 
-class CalendarError(ValueError):
+class OnCalendarError(ValueError):
     """Invalid calendar expression, or one that can't be imported. The message says why."""
 
 
 @dataclass(frozen=True)
-class Calendar:
+class OnCalendar:
     """A calendar expression. An empty set means any value. With `from_end`, day 1 is the last day of the month."""
 
     weekdays: frozenset[int]
@@ -96,11 +96,11 @@ class Calendar:
         last = calendar.monthrange(day.year, day.month)[1]
         return not self.days or (last - day.day + 1 if self.from_end else day.day) in self.days
 
-    def schedules(self, now: TimeNs) -> list[str]:
+    def to_schedules(self, now: TimeNs) -> list[str]:
         """Return schedules that fire at the same times from `now` on; none if all have passed. Raises
         OnCalendarError if that takes too many."""
         if once := self._only_fire():
-            return [f"@at {rfc3339(once)}"]
+            return [f"@at {format_rfc3339(once)}"]
         if not self.years:
             return [self._to_cron() or f"RRULE:{self._to_rule()}"]
         first = datetime.fromtimestamp(now // SECOND, UTC).year - 1
@@ -111,7 +111,7 @@ class Calendar:
         if len(spans) > _MAX_SCHEDULES and len(gaps := {after - before for before, after in pairwise(years)}) == 1:
             return [f"DTSTART:{years[0]}0101T000000 RRULE:{self._to_yearly_rule(*gaps)}"]
         if len(spans) > _MAX_SCHEDULES:
-            raise CalendarError(f"its years need more than {_MAX_SCHEDULES} schedules: name fewer years")
+            raise OnCalendarError(f"its years need more than {_MAX_SCHEDULES} schedules: name fewer years")
         return [
             f"DTSTART:{span[0]}0101T000000 RRULE:{self._to_rule()}"
             + (f";UNTIL={span[-1]}1231T235959" if span[-1] < LAST_YEAR else "")
@@ -165,7 +165,7 @@ class Calendar:
         return [f"{key}={text or _join_numbers(every)}" for key, text, every in parts if text or (explicit and every)]
 
 
-def parse_calendar(text: str) -> Calendar:
+def parse_on_calendar(text: str) -> OnCalendar:
     """Read a calendar expression. Raises OnCalendarError."""
     words = text.split()
     if len(words) == 1 and words[0].startswith("@"):
@@ -179,23 +179,23 @@ def parse_calendar(text: str) -> Calendar:
     date_text = words.pop(0) if words and "-" in words[0] else "*-*-*"
     time_text = words.pop(0) if words and ":" in words[0] else "00:00:00"
     if words or not text.strip():
-        raise CalendarError(
+        raise OnCalendarError(
             f"{text!r} is not a calendar expression: write weekdays, a date and a time, such as Mon *-*-1 12:00"
         )
     years, months, days, from_end = _parse_date(date_text)
     clock = time_text.split(":")
     if len(clock) not in (2, 3):
-        raise CalendarError(f"{time_text!r} is not a time: write hours:minutes or hours:minutes:seconds")
+        raise OnCalendarError(f"{time_text!r} is not a time: write hours:minutes or hours:minutes:seconds")
     hours = _parse_values(clock[0], "time", 0, 23)
     minutes = _parse_values(clock[1], "time", 0, 59)
     seconds = _parse_values(clock[2] if len(clock) == 3 else "0", "time", 0, 59)
-    return Calendar(weekdays, years, months, days, from_end, hours, minutes, seconds, zone)
+    return OnCalendar(weekdays, years, months, days, from_end, hours, minutes, seconds, zone)
 
 
-def _parse_epoch(text: str) -> Calendar:
+def _parse_epoch(text: str) -> OnCalendar:
     if not re.fullmatch(r"\d{1,11}", text, re.ASCII) or int(text) >= 7258118400:  # the end of LAST_YEAR
-        raise CalendarError(f"@{text} is not a time: write whole seconds since 1970")
-    return parse_calendar(f"{datetime.fromtimestamp(int(text), UTC):%Y-%m-%d %H:%M:%S} UTC")
+        raise OnCalendarError(f"@{text} is not a time: write whole seconds since 1970")
+    return parse_on_calendar(f"{datetime.fromtimestamp(int(text), UTC):%Y-%m-%d %H:%M:%S} UTC")
 
 
 def _is_part(word: str) -> bool:
@@ -208,7 +208,7 @@ def _parse_zone(name: str) -> str:
     try:
         return ZoneInfo(name).key
     except (KeyError, ValueError, OSError) as error:
-        raise CalendarError(f"there is no time zone {name[:64]!r}") from error
+        raise OnCalendarError(f"there is no time zone {name[:64]!r}") from error
 
 
 def _parse_weekdays(text: str) -> frozenset[int]:
@@ -217,7 +217,7 @@ def _parse_weekdays(text: str) -> frozenset[int]:
         first, _, last = item.replace("..", "-").partition("-")
         begin, end = _parse_weekday(first), _parse_weekday(last or first)
         if begin > end:
-            raise CalendarError(f"{item!r} is in the wrong order: weeks begin with Monday")
+            raise OnCalendarError(f"{item!r} is in the wrong order: weeks begin with Monday")
         days.update(range(begin, end + 1))
     return frozenset(days) if len(days) < 7 else frozenset()
 
@@ -226,7 +226,7 @@ def _parse_weekday(text: str) -> int:
     for number, name in enumerate(_WEEKDAY_NAMES):
         if text.lower() in (name, name[:3]):
             return number
-    raise CalendarError(f"{text!r} is not a day of the week")
+    raise OnCalendarError(f"{text!r} is not a day of the week")
 
 
 def _parse_date(text: str) -> tuple[frozenset[int], frozenset[int], frozenset[int], bool]:
@@ -234,7 +234,7 @@ def _parse_date(text: str) -> tuple[frozenset[int], frozenset[int], frozenset[in
     parts = re.split(r"[-~]", text)
     from_end = text[-len(parts[-1]) - 1] == "~" if len(parts) > 1 else False
     if len(parts) not in (2, 3) or "~" in text[: len(text) - len(parts[-1]) - 1]:
-        raise CalendarError(f"{text!r} is not a date: write year-month-day, month-day, or month~day from its end")
+        raise OnCalendarError(f"{text!r} is not a date: write year-month-day, month-day, or month~day from its end")
     years = _parse_values(parts[0], "year", FIRST_YEAR, LAST_YEAR) if len(parts) == 3 else frozenset[int]()
     days = _parse_values(parts[-1], "day", 1, 31, from_end=from_end)
     return years, _parse_values(parts[-2], "month", 1, 12), days, from_end and bool(days)
@@ -248,10 +248,10 @@ def _parse_values(text: str, what: str, low: int, high: int, *, from_end: bool =
     for item in text.split(","):
         match = _ITEM_PATTERN.fullmatch(item)
         if match is None:
-            raise CalendarError(f"{item!r} is not a valid {what}: write a number, a..b, either with /step, or *")
+            raise OnCalendarError(f"{item!r} is not a valid {what}: write a number, a..b, either with /step, or *")
         first, _, last, _, step, _ = match.groups()
         if any(int(fraction or 0) for fraction in match.group(2, 4, 6)):
-            raise CalendarError(f"{item!r}: only whole seconds are possible here")
+            raise OnCalendarError(f"{item!r}: only whole seconds are possible here")
         begin = _expand_year(int(first)) if what == "year" else int(first)
         end = int(last) if last else begin
         if what == "year" and last:
@@ -259,18 +259,18 @@ def _parse_values(text: str, what: str, low: int, high: int, *, from_end: bool =
         if not low <= begin <= end <= high or (step is not None and not int(step)):
             if what == "year" and begin == end:  # a year out of range never comes
                 continue
-            raise CalendarError(
+            raise OnCalendarError(
                 f"{item!r} is not a valid {what}: it must be in {low} to {high} in ascending order, with a step from 1"
             )
         if what != "year" and not from_end and step and not last and begin + int(step) > high:
             reason = f"{begin} plus the step is more than {high}, so systemd ignores the setting"
-            raise CalendarError(f"{item!r} is not a valid {what}: {reason}: write {begin}")
+            raise OnCalendarError(f"{item!r} is not a valid {what}: {reason}: write {begin}")
         if from_end and step and not last:
             values.update(range(begin, 0, -int(step)))
         else:
             values.update(range(begin, (high if step and not last else end) + 1, int(step or 1)))
     if not values:
-        raise CalendarError(f"{text!r}: all of its years are out of range")
+        raise OnCalendarError(f"{text!r}: all of its years are out of range")
     return frozenset(values) if len(values) <= high - low else frozenset()
 
 

@@ -11,13 +11,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from dkronpy.core.schedule.zone_names import host_zone
+from dkronpy.core.schedule.zone_names import detect_host_zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.sources.journal import journal_start, read_journal
-from dkronpy.features.migration.sources.systemd.oncalendar import parse_calendar
-from dkronpy.features.migration.sources.systemd.unit_files import time_span
-from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, Timing
+from dkronpy.features.migration.sources.systemd.oncalendar import parse_on_calendar
+from dkronpy.features.migration.sources.systemd.unit_files import parse_time_span
+from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, TimerTiming
 
 _TIMEOUT_SECONDS: Final = 15
 _TIMER_PROPERTIES: Final = (
@@ -40,19 +40,19 @@ class TimerState(NamedTuple):
     properties: Mapping[str, str]
 
     @property
-    def missing(self) -> bool:
-        return self.properties["LoadState"] == "not-found" and not self.active
+    def is_missing(self) -> bool:
+        return self.properties["LoadState"] == "not-found" and not self.is_active
 
     @property
-    def active(self) -> bool:
+    def is_active(self) -> bool:
         return self.properties["ActiveState"] == "active"
 
     @property
-    def activated(self) -> TimeNs:
+    def activated_at(self) -> TimeNs:
         return _parse_time(self.properties["ActiveEnterTimestamp"])
 
     @property
-    def triggered(self) -> TimeNs:
+    def triggered_at(self) -> TimeNs:
         return _parse_time(self.properties["LastTriggerUSec"])
 
     @property
@@ -60,14 +60,16 @@ class TimerState(NamedTuple):
         """The events from which the timer counts besides the calendar, such as `OnBootUSec`."""
         return {key for key, _ in _TIMER_ENTRY_PATTERN.findall(self.properties["TimersMonotonic"])}
 
-    def timing(self) -> Timing:
+    def timing(self) -> TimerTiming:
         """Return when the timer triggers. Raises ValueError if that can't be computed."""
         properties = self.properties
-        return Timing(
+        return TimerTiming(
             properties["Unit"],
-            tuple(parse_calendar(text) for _, text in _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])),
-            host_zone(None, Path("/etc/localtime"), Path("/etc/timezone")),  # systemd doesn't have the agent's TZ
-            sum(time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec")),
+            tuple(parse_on_calendar(text) for _, text in _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])),
+            detect_host_zone(
+                None, Path("/etc/localtime"), Path("/etc/timezone")
+            ),  # systemd doesn't have the agent's TZ
+            sum(parse_time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec")),
             relative=bool(self.events),
             persistent=properties["Persistent"] == "yes",
         )
@@ -87,18 +89,18 @@ class ServiceManager:
             self._user = pwd.getpwnam(user) if user else None
         except KeyError:
             raise SystemctlError(f"this machine has no user {user}") from None
-        if self._user and not self.obeys:
+        if self._user and not self.can_control:
             raise SystemctlError(f"the agent can't reach the timers of {user}: run it as root or as that user")
 
     @property
-    def obeys(self) -> bool:
+    def can_control(self) -> bool:
         """Whether this process may start and stop units."""
         return os.geteuid() in (0, self._user.pw_uid if self._user else 0)
 
-    def timer(self, name: str) -> TimerState:
+    def read_timer(self, name: str) -> TimerState:
         return TimerState(name, self._show(name, *_TIMER_PROPERTIES))
 
-    def booted(self) -> TimeNs:
+    def read_boot_time(self) -> TimeNs:
         """Return when this instance of systemd started."""
         return _parse_time(self._systemctl("show", "--property=UserspaceTimestamp"))
 
@@ -112,7 +114,7 @@ class ServiceManager:
         properties = self._show(service, "SubState", "Job")
         return properties["SubState"] in ("dead", "failed") and properties["Job"] not in ("", "0")
 
-    def tell(self, verb: str, *units: str) -> None:
+    def control(self, verb: str, *units: str) -> None:
         """Enable, disable, start or stop a timer. Its service is not affected."""
         self._systemctl(verb, "--", *units)
 
@@ -130,14 +132,14 @@ class ServiceManager:
         if os.geteuid() == 0:
             self._run("journalctl", "--sync", as_user=False)
 
-    def log(self, timer: str, service: str, since: TimeNs) -> TimerLog:
+    def read_log(self, timer: str, service: str, since: TimeNs) -> TimerLog:
         """Return what the journal says about a timer and its service from `since` on."""
         if self._user is None:
             matches = [f"UNIT={timer}", f"UNIT={service}", "_PID=1", "+", f"_SYSTEMD_UNIT={service}"]
         else:
             uid = f"_UID={self._user.pw_uid}"
             matches = [f"USER_UNIT={timer}", f"USER_UNIT={service}", uid, "+", f"_SYSTEMD_USER_UNIT={service}", uid]
-        return TimerLog.of(read_journal(matches, since), timer, user=self._user is not None)
+        return TimerLog.from_entries(read_journal(matches, since), timer, user=self._user is not None)
 
     def _show(self, unit: str, *names: str) -> Mapping[str, str]:
         """Return a unit's properties. Missing properties are empty, and repeated ones are joined."""

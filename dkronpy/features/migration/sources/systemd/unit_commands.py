@@ -8,21 +8,21 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.features.migration.sources.systemd.unit_files import Unit, UnitError, split_commands
-from dkronpy.features.migration.sources.systemd.unit_places import SYSTEM
+from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, split_commands
+from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS
 
-VARIABLE: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
+VARIABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 _HOST_SPECIFIERS: Final = {"H": '"$(uname -n)"', "l": '"$(uname -n | cut -d. -f1)"'}
 """Specifiers for the node's name, and how a shell writes them."""
 _SUBSTITUTION_PATTERN: Final = re.compile(r"\$\$|\$\{([^}:]*)\}|\0([Hl])")
 """Matches `$$`, `${NAME}`, or a host name specifier that is marked with a NUL. systemd does not know `${A:-b}`."""
 
 
-class Specifiers:
+class SpecifierExpander:
     """Replaces specifiers such as `%n` in a unit's settings."""
 
-    def __init__(self, unit: Unit) -> None:
-        stem, path = unit.name.rpartition(".")[0], unit.machine.there(unit.path)
+    def __init__(self, unit: SystemdUnit) -> None:
+        stem, path = unit.name.rpartition(".")[0], unit.machine.to_original_path(unit.path)
         prefix, at, instance = stem.partition("@")
         last = prefix.rpartition("-")[2]
         values = {"n": unit.name, "N": stem, "p": prefix, "i": instance, "j": last}
@@ -31,10 +31,10 @@ class Specifiers:
         values |= {"T": "/tmp", "V": "/var/tmp"}
         values["f"] = "/" + _unescape(instance if at else prefix).lstrip("/")
         if owner := unit.owner:
-            home, uid = owner.home, owner.number
+            home, uid = owner.home, owner.uid
             values |= {"h": home, "E": f"{home}/.config", "C": f"{home}/.cache", "t": f"/run/user/{uid}"}
             values |= {"u": owner.name, "U": str(uid)}
-        elif str(path.parent.absolute()).endswith(tuple(map(str, SYSTEM))):  # other units may be a user's
+        elif str(path.parent.absolute()).endswith(tuple(map(str, SYSTEM_UNIT_DIRS))):  # other units may be a user's
             values |= {"h": "/root", "E": "/etc", "C": "/var/cache", "S": "/var/lib", "L": "/var/log", "t": "/run"}
             values |= {"u": "root", "U": "0", "g": "root", "G": "0"}
         self._values = values
@@ -60,25 +60,25 @@ def _unescape(text: str) -> str:
 
 
 @dataclass(frozen=True)
-class Command:
+class UnitCommand:
     """A unit's command, translated into a `line` for a shell."""
 
     line: str
-    plain: bool
+    needs_no_shell: bool
     optional: bool
     """Whether the next commands run even if this one fails."""
-    privileged: str
+    privilege_prefixes: str
     """The prefixes, such as `+`, with which systemd runs the command with more rights."""
     dropped: tuple[str, ...]
     """Arguments that systemd removes, because they begin with `$` and are no variable."""
 
 
-def commands_of(text: str, specifiers: Specifiers, env: Mapping[str, str]) -> list[Command]:
+def parse_commands(text: str, specifiers: SpecifierExpander, env: Mapping[str, str]) -> list[UnitCommand]:
     """Return the commands of an `ExecStart=`. `env` has the variables whose values are known. Raises UnitError."""
     return [_translate_command(words, specifiers, env) for words in split_commands(text)]
 
 
-def _translate_command(words: list[str], specifiers: Specifiers, env: Mapping[str, str]) -> Command:
+def _translate_command(words: list[str], specifiers: SpecifierExpander, env: Mapping[str, str]) -> UnitCommand:
     match = re.match(r"[-@:+!|]*", words[0])
     prefixes = match[0] if match else ""
     program, *arguments = [specifiers(word, command=True) for word in (words[0][len(prefixes) :], *words[1:])]
@@ -95,7 +95,7 @@ def _translate_command(words: list[str], specifiers: Specifiers, env: Mapping[st
             text, is_constant = _translate_word(word.replace("$", "$$"))
         elif word[:1] != "$" or word[1:2] in ("{", "$"):
             text, is_constant = _translate_word(word)
-        elif VARIABLE.fullmatch(word[1:]):
+        elif VARIABLE_NAME_PATTERN.fullmatch(word[1:]):
             text, is_constant = _split_variable(word[1:], env)
         else:
             dropped.append(word)
@@ -103,7 +103,7 @@ def _translate_command(words: list[str], specifiers: Specifiers, env: Mapping[st
         shell_words += [text] if text else []
         plain = plain and is_constant
     privileged = "".join(prefix for prefix in prefixes if prefix in "+!|")
-    return Command(" ".join(shell_words), plain, "-" in prefixes, privileged, tuple(dropped))
+    return UnitCommand(" ".join(shell_words), plain, "-" in prefixes, privileged, tuple(dropped))
 
 
 def _split_variable(name: str, env: Mapping[str, str]) -> tuple[str, bool]:
@@ -152,7 +152,7 @@ def _translate_word(word: str) -> tuple[str, bool]:
         literal = ""
         if match[2]:
             parts.append(_HOST_SPECIFIERS[match[2]])
-        elif VARIABLE.fullmatch(match[1]):
+        elif VARIABLE_NAME_PATTERN.fullmatch(match[1]):
             parts.append(f'"${{{match[1]}}}"')
         else:  # systemd finds no such variable
             parts.append("''")

@@ -10,11 +10,18 @@ from typing import Final, NamedTuple, TypeVar
 
 from dkronpy.core.values.units import SECOND, DurationNs
 from dkronpy.features.migration.importer.lines import check_text
-from dkronpy.features.migration.importer.machines import HERE, Account, Machine
+from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, MachineUser, SourceMachine
 
 # ---- Reads systemd's unit files, as `systemd.syntax(7)` defines them.
 
-TIMES: Final = ("OnCalendar", "OnActiveSec", "OnBootSec", "OnStartupSec", "OnUnitActiveSec", "OnUnitInactiveSec")
+TRIGGER_SETTINGS: Final = (
+    "OnCalendar",
+    "OnActiveSec",
+    "OnBootSec",
+    "OnStartupSec",
+    "OnUnitActiveSec",
+    "OnUnitInactiveSec",
+)
 """The settings that say when a timer fires. An empty one clears them all."""
 WHITE_SPACE: Final = " \t\n\r"
 _Value = TypeVar("_Value")
@@ -24,46 +31,46 @@ class UnitError(ValueError):
     """Invalid unit file or setting. The message names the place."""
 
 
-class Setting(NamedTuple):
+class UnitSetting(NamedTuple):
     """A setting's value. `location` is its file and line."""
 
     key: str
     text: str
-    place: str
+    location: str
 
     def read(self, parse: Callable[[str], _Value]) -> _Value:
         """Return the parsed value. Raises UnitError, which names the place, if `parse` raises ValueError."""
         try:
             return parse(self.text)
         except ValueError as error:
-            raise UnitError(f"{self.place}: {self.key}={self.text[:80]}: {error}") from error
+            raise UnitError(f"{self.location}: {self.key}={self.text[:80]}: {error}") from error
 
 
 @dataclass
-class Unit:
+class SystemdUnit:
     """A unit with its drop-ins. For a unit of a user's own systemd, `owner` is that user."""
 
     name: str
     path: Path
-    machine: Machine = HERE
-    owner: Account | None = None
-    sections: dict[str, dict[str, list[Setting]]] = field(default_factory=dict[str, dict[str, list[Setting]]])
+    machine: SourceMachine = LOCAL_MACHINE
+    owner: MachineUser | None = None
+    sections: dict[str, dict[str, list[UnitSetting]]] = field(default_factory=dict[str, dict[str, list[UnitSetting]]])
     """Settings by section and name. Repeated settings add to a list; an empty one clears it."""
     ignored: list[str] = field(default_factory=list[str])
     """The places of lines that systemd ignores, and why."""
 
-    def all(self, section: str, key: str) -> list[Setting]:
+    def all(self, section: str, key: str) -> list[UnitSetting]:
         return self.sections.get(section, {}).get(key, [])
 
-    def last(self, section: str, key: str, default: str = "") -> Setting:
+    def last(self, section: str, key: str, default: str = "") -> UnitSetting:
         """Return a setting's last value, which is the one that applies."""
         values = self.all(section, key)
-        return values[-1] if values else Setting(key, default, str(self.path))
+        return values[-1] if values else UnitSetting(key, default, str(self.path))
 
 
-def parse_unit(text: str, source: str, unit: Unit) -> None:
+def parse_unit(text: str, source: str, unit: SystemdUnit) -> None:
     """Add the settings of a file to a unit. Raises UnitError."""
-    section: dict[str, list[Setting]] | None = None
+    section: dict[str, list[UnitSetting]] | None = None
     for number, line in _join_lines(text):
         place = f"{source}, line {number}"
         try:
@@ -80,9 +87,9 @@ def parse_unit(text: str, source: str, unit: Unit) -> None:
             reason = "it is above the first [Section]" if section is None else "it is not NAME=value"
             unit.ignored.append(f"{place}: systemd ignores {line[:60]!r}, because {reason}")
         elif value:
-            section.setdefault(key, []).append(Setting(key, value, place))
+            section.setdefault(key, []).append(UnitSetting(key, value, place))
         else:
-            for cleared in TIMES if key in TIMES else (key,):
+            for cleared in TRIGGER_SETTINGS if key in TRIGGER_SETTINGS else (key,):
                 section[cleared] = []
 
 
@@ -199,14 +206,14 @@ def _read_escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]
     return f"\\{char}".encode(), position + len(char)
 
 
-def bare(text: str) -> str:
+def reject_quotes(text: str) -> str:
     """Return a value if it has no quotes, which systemd only removes from commands and variables. Raises UnitError."""
     if text[:1] in ('"', "'"):
         raise UnitError("systemd takes the quotes as a part of the value: remove them")
     return text
 
 
-def time_span(text: str) -> DurationNs:
+def parse_time_span(text: str) -> DurationNs:
     """Return a time span such as `1h 30min`. Numbers without a unit are seconds. Raises UnitError."""
     rest, total = text.strip().removeprefix("+"), 0.0
     if not rest:

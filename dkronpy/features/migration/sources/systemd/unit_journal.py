@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
-from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun
+from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, OldRun
 from dkronpy.features.migration.sources.journal import JournalEntry
-from dkronpy.features.migration.sources.systemd.oncalendar import Calendar
+from dkronpy.features.migration.sources.systemd.oncalendar import OnCalendar
 
 _STARTING_ID: Final = "7d4958e842da4a758f6c1cdc7b36dcc5"
 _STARTED_ID: Final = "39f53479d3a045ac8e11786248231fbf"
@@ -33,11 +33,11 @@ _MAX_LOG_DELAY_NS: Final = SECOND
 """A start that a timer has triggered just before its stop can be logged this much later."""
 
 
-class Timing(NamedTuple):
+class TimerTiming(NamedTuple):
     """When a timer triggers its service. `zone` is the machine's."""
 
     service: str
-    calendars: tuple[Calendar, ...]
+    calendars: tuple[OnCalendar, ...]
     zone: str
     delay: DurationNs
     """How late the timer may trigger: the sum of its accuracy and its random delay."""
@@ -46,14 +46,14 @@ class Timing(NamedTuple):
     persistent: bool
 
     @property
-    def reach(self) -> DurationNs:
+    def max_start_delay(self) -> DurationNs:
         return self.delay + _MAX_STARTUP_NS
 
     def fires(self, after: TimeNs) -> Iterator[TimeNs]:
         """Yield the timer's scheduled times after `after`."""
         return heapq.merge(*(self._fires(calendar, after) for calendar in self.calendars))
 
-    def _fires(self, calendar: Calendar, after: TimeNs) -> Iterator[TimeNs]:
+    def _fires(self, calendar: OnCalendar, after: TimeNs) -> Iterator[TimeNs]:
         while fires := calendar.fires(after, 200, self.zone):
             yield from fires
             after = fires[-1]
@@ -82,7 +82,7 @@ class TimerLog:
     """The output by the invocations that may have written it, the likelier first."""
 
     @classmethod
-    def of(cls, entries: Iterable[JournalEntry], timer: str, *, user: bool) -> TimerLog:
+    def from_entries(cls, entries: Iterable[JournalEntry], timer: str, *, user: bool) -> TimerLog:
         """Read the entries of both units, oldest first."""
         log = cls()
         for entry in entries:
@@ -108,14 +108,16 @@ class TimerLog:
         # itself, as in old versions.
         named = entry.fields.get("_SYSTEMD_INVOCATION_ID", "")
         writers = (named,) if named and not user else (named, self._invocation)
-        self._outputs[writers] = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"[-OUTPUT_TAIL:]
+        self._outputs[writers] = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"[
+            -OUTPUT_TAIL_CHARS:
+        ]
 
     def _assign_outputs(self) -> None:
         for writers, text in self._outputs.items():
             index = next((self._run_indexes[each] for each in writers if each in self._run_indexes), None)
             if index is not None:
                 run = self.runs[index]
-                self.runs[index] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL:])
+                self.runs[index] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL_CHARS:])
 
     def _add_service_entry(self, entry: JournalEntry, invocation: str) -> None:
         kind, message = entry.fields.get("MESSAGE_ID"), entry.fields.get("MESSAGE", "")
@@ -149,7 +151,7 @@ class TimerLog:
         stop = self.stops[-1] if self.stops and self.stops[-1] > max(self.starts, default=0) else booted
         return min(max((run.started for run in self.runs if run.started <= stop + _MAX_LOG_DELAY_NS), default=0), stop)
 
-    def scheduled(self, timing: Timing, after: TimeNs, *, active: bool) -> Iterator[OldRun]:
+    def scheduled_runs(self, timing: TimerTiming, after: TimeNs, *, active: bool) -> Iterator[OldRun]:
         """Yield the runs that the timer has started, with their fires. The entries begin at `after`, and `active` says
         whether the timer is active now."""
         fires = timing.fires(after)
@@ -160,7 +162,7 @@ class TimerLog:
             while next_fire is not None and next_fire <= run.started:
                 fire, next_fire = next_fire, next(fires, None)
             if run.started and self._active_at(run.started, otherwise=active):
-                recently = run.started - timing.reach
+                recently = run.started - timing.max_start_delay
                 catches_up = timing.persistent and any(
                     max(recently, previous.started) < start <= run.started for start in self.starts
                 )

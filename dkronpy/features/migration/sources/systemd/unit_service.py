@@ -9,16 +9,22 @@ from typing import Any, Final
 
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.lines import read_lines
-from dkronpy.features.migration.importer.mapped import JobDraft, argument_list, shell_line
+from dkronpy.features.migration.importer.imported_job import JobDraft, build_argv_config, build_shell_config
+from dkronpy.features.migration.importer.lines import read_source_text
 from dkronpy.features.migration.sources.systemd.unit_commands import (
-    VARIABLE,
-    Command,
-    Specifiers,
-    commands_of,
+    VARIABLE_NAME_PATTERN,
+    SpecifierExpander,
+    UnitCommand,
+    parse_commands,
     splits_alike,
 )
-from dkronpy.features.migration.sources.systemd.unit_files import Unit, UnitError, bare, split_words, time_span
+from dkronpy.features.migration.sources.systemd.unit_files import (
+    SystemdUnit,
+    UnitError,
+    parse_time_span,
+    reject_quotes,
+    split_words,
+)
 from dkronpy.util.files.text import FormatError
 
 # ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
@@ -40,17 +46,17 @@ def _load_file_command(path: str, text: str, *, optional: bool) -> str:
     return f"[ ! -r {quoted_path} ] || {line}" if optional else line
 
 
-def _read_file(service: Unit, path: str) -> str:
+def _read_file(service: SystemdUnit, path: str) -> str:
     """Return the text of a file on the service's machine; empty if it can't be read here. Raises UnitError."""
     try:
-        return read_lines(service.machine.file(service.machine.here(path)))
+        return read_source_text(service.machine.resolve(service.machine.to_local_path(path)))
     except OSError:
         return ""
     except FormatError as error:
         raise UnitError(f"{path}: {error}") from error
 
 
-def variables(text: str, path: Path) -> dict[str, str]:
+def parse_environment_file(text: str, path: Path) -> dict[str, str]:
     """Return the variables of a file. Raises UnitError if a shell would read it differently than systemd."""
     variables: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), 1):
@@ -78,11 +84,11 @@ _DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "Sourc
 """Settings that are purely descriptive, so that dropping them isn't reported."""
 
 
-def add_service(draft: JobDraft, service: Unit) -> None:
+def add_service(draft: JobDraft, service: SystemdUnit) -> None:
     """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
-    expand = Specifiers(service)
+    expand = SpecifierExpander(service)
     before: list[str] = []
-    if folder := service.last("Service", "WorkingDirectory").read(lambda text: bare(expand(text))):
+    if folder := service.last("Service", "WorkingDirectory").read(lambda text: reject_quotes(expand(text))):
         optional, path = folder.startswith("-"), folder.removeprefix("-")
         quoted_path = '"$HOME"' if path == "~" else shlex.quote(path)
         before.append(f"cd {quoted_path} || {'true' if optional else 'exit 200'}")
@@ -92,7 +98,7 @@ def add_service(draft: JobDraft, service: Unit) -> None:
     if not service.all("Service", "ExecStart") or not commands:
         raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
     for word in (word for command in commands for word in command.dropped):
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING,
             f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job",
         )
@@ -102,15 +108,15 @@ def add_service(draft: JobDraft, service: Unit) -> None:
     for command in first:  # each may write the files for the next
         before += [*load_commands, f"{command.line} || {'true' if command.optional else 'exit'}"]
     before += load_commands
-    if final.plain and not first and not final.optional:
-        config = argument_list(shlex.split(final.line), env, before=before)
+    if final.needs_no_shell and not first and not final.optional:
+        config = build_argv_config(shlex.split(final.line), env, before=before)
     else:
-        config = shell_line(f"{final.line} || true" if final.optional else final.line, env, before=before)
+        config = build_shell_config(f"{final.line} || true" if final.optional else final.line, env, before=before)
     if account := _read_account(draft, service, expand):
         config["su"] = account
-    for prefixes in sorted({command.privileged for command in commands if command.privileged}):
+    for prefixes in sorted({command.privilege_prefixes for command in commands if command.privilege_prefixes}):
         text = f"'{prefixes}' before a command disabled some of the unit's settings for it; here they all apply"
-        draft.note(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
+        draft.add_change(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
     config["clean_env"] = "true"
     _set_limits(draft, service, config)
     draft.document |= {"executor": "shell", "executor_config": config}
@@ -120,37 +126,43 @@ def add_service(draft: JobDraft, service: Unit) -> None:
     report_left_out(draft, service, "Service", _SUPPORTED_SETTINGS.union(_command_settings(service)))
 
 
-def _read_account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
+def _read_account(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
-    user, group = (service.last("Service", key).read(lambda text: bare(expand(text))) for key in ("User", "Group"))
+    user, group = (
+        service.last("Service", key).read(lambda text: reject_quotes(expand(text))) for key in ("User", "Group")
+    )
     if not user and service.owner:
         user = service.owner.name
     if not user:
         usual = "the user who owns it" if service.path.match("systemd/user/*") else "systemd's user, usually root"
         ran = f"it ran as {usual}{f' with the group {group}' if group else ''}"
-        draft.note(ChangeKind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
+        draft.add_change(ChangeKind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
         return ""
     return f"{user}:{group}" if group else user
 
 
-def _read_environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str, str]:
+def _read_environment(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> dict[str, str]:
     """Return the variables of `Environment=`."""
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
         ignored: list[str] = []
         for word in setting.read(lambda text: [*map(expand, split_words(text))]):
             name, equals, value = word.partition("=")
-            if equals and VARIABLE.fullmatch(name):
+            if equals and VARIABLE_NAME_PATTERN.fullmatch(name):
                 env[name] = value
             else:
                 ignored.append(word)
         if ignored:
             reason = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
-            draft.note(ChangeKind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {reason}")
+            draft.add_change(
+                ChangeKind.LEFT_OUT, f"{setting.location}: systemd ignores {' '.join(ignored)[:80]!r}: {reason}"
+            )
     return env
 
 
-def _read_environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
+def _read_environment_files(
+    draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander
+) -> tuple[list[str], dict[str, str]]:
     """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
@@ -161,36 +173,40 @@ def _read_environment_files(draft: JobDraft, service: Unit, expand: Specifiers) 
         if path.startswith("/") and not re.search(r"[*?\[]", path):
             text = _read_file(service, path)
             lines.append(_load_file_command(path, text, optional=name != path))
-            known |= variables(text, service.machine.here(path))
-            draft.note(ChangeKind.MEANING, f"{label}: each run reads it on its node with a shell, as the job's user")
+            known |= parse_environment_file(text, service.machine.to_local_path(path))
+            draft.add_change(
+                ChangeKind.MEANING, f"{label}: each run reads it on its node with a shell, as the job's user"
+            )
         else:
-            draft.note(ChangeKind.LEFT_OUT, f"{label} is not imported: name one file by its whole path")
+            draft.add_change(ChangeKind.LEFT_OUT, f"{label} is not imported: name one file by its whole path")
     return lines, known
 
 
-def _read_commands(service: Unit, expand: Specifiers, env: dict[str, str], from_files: dict[str, str]) -> list[Command]:
+def _read_commands(
+    service: SystemdUnit, expand: SpecifierExpander, env: dict[str, str], from_files: dict[str, str]
+) -> list[UnitCommand]:
     """Return the service's commands in order."""
     known = {name: value for name, value in env.items() if name not in from_files}
     split = [name for name, value in from_files.items() if not splits_alike(value)]
-    commands: list[Command] = []
+    commands: list[UnitCommand] = []
     for setting in (setting for key in _command_settings(service) for setting in service.all("Service", key)):
         if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
             reason = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
-            raise UnitError(f"{setting.place}: {reason}: write the arguments here")
-        commands += setting.read(lambda text: commands_of(text, expand, known))
+            raise UnitError(f"{setting.location}: {reason}: write the arguments here")
+        commands += setting.read(lambda text: parse_commands(text, expand, known))
     return commands
 
 
-def _command_settings(service: Unit) -> tuple[str, ...]:
+def _command_settings(service: SystemdUnit) -> tuple[str, ...]:
     """Return the settings with the commands of a run. Only with Type=oneshot, ExecStartPost waits for the others."""
     after = ("ExecStartPost",) if service.last("Service", "Type").text == "oneshot" else ()
     return ("ExecStartPre", "ExecStart", *after)
 
 
-def _set_limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
+def _set_limits(draft: JobDraft, service: SystemdUnit, config: dict[str, Any]) -> None:
     kind = service.last("Service", "Type", "simple").text
     if kind not in ("simple", "exec", "oneshot", "idle"):
-        draft.note(
+        draft.add_change(
             ChangeKind.MEANING, f"Type={kind}: here the run ends with its command, even if other processes continue"
         )
     start, stop = (
@@ -198,23 +214,25 @@ def _set_limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
         for key in ("TimeoutStartSec", "TimeoutStopSec")
     )
     limits = [service.last("Service", "RuntimeMaxSec"), *([start] if kind == "oneshot" else [])]
-    spans = [setting.read(time_span) for setting in limits if setting.text not in ("", "infinity")]
+    spans = [setting.read(parse_time_span) for setting in limits if setting.text not in ("", "infinity")]
     if spans := [span for span in spans if span]:
         config["timeout"] = format_duration(min(spans))
-    config["kill_grace"] = format_duration(stop.read(time_span)) if stop.text not in ("", "infinity") else "1m30s"
+    config["kill_grace"] = format_duration(stop.read(parse_time_span)) if stop.text not in ("", "infinity") else "1m30s"
     memory = service.last("Service", "MemoryMax").text
     if match := re.fullmatch(r"(\d+)([KMGT]?)", memory, re.ASCII):
         config["mem_limit"] = f"{match[1]}{match[2]}B"
     elif memory not in ("", "infinity"):
-        draft.note(ChangeKind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes")
+        draft.add_change(
+            ChangeKind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes"
+        )
 
 
-def report_left_out(draft: JobDraft, unit: Unit, section: str, known: frozenset[str]) -> None:
+def report_left_out(draft: JobDraft, unit: SystemdUnit, section: str, known: frozenset[str]) -> None:
     """Report the settings in `section` and in [Unit] that are not `known`, and the lines that systemd ignores."""
     for name in (section, "Unit"):
         for key, settings in unit.sections.get(name, {}).items():
             if key not in known and key not in _DESCRIPTIVE_SETTINGS and settings and not key.startswith("X-"):
                 values = " ".join(setting.text for setting in settings)
-                draft.note(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
+                draft.add_change(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
     for text in unit.ignored:
-        draft.note(ChangeKind.LEFT_OUT, text)
+        draft.add_change(ChangeKind.LEFT_OUT, text)

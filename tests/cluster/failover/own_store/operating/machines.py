@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from dkronpy.cluster.replication.files import DataDirectory, Stage
+from dkronpy.cluster.replication.data_directory import DataDirectory, StoreStage
 from tests.support.agents.cluster import ClusterNode
 from tests.support.processes import etcds, free_port
 
@@ -103,12 +103,12 @@ class Machine(ClusterNode):
 
     def marks(self) -> frozenset[str]:
         """Return the marks on its disk. A server that has given up its store or its seat has none that count."""
-        membership = DataDirectory(self.data).membership()
-        return self.disk.marks if membership.stage is Stage.ALONE or membership.settled else frozenset()
+        membership = DataDirectory(self.data).load_membership()
+        return self.disk.marks if membership.stage is StoreStage.ALONE or membership.settled else frozenset()
 
     def is_stranger(self) -> bool:
         """Whether it has a store that is not the cluster's."""
-        return ORIGIN not in self.disk.marks and DataDirectory(self.data).membership().stage is not Stage.NEW
+        return ORIGIN not in self.disk.marks and DataDirectory(self.data).load_membership().stage is not StoreStage.NEW
 
     def logged_since_start(self) -> str:
         return self.logged()[self._logged_before :]

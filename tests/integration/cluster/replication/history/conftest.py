@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 @pytest.fixture
 async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Replicas]:
     """Servers that hardly pause, are patient with a slow machine, and copy files in many pieces."""
-    monkeypatch.setattr(follower, "MARKING", 0.01)
-    monkeypatch.setattr(follower, "PAUSE_MAX", 0.1)
-    monkeypatch.setattr(follower, "REPAIR_PAUSE_FIRST", 0.05)
-    monkeypatch.setattr(follower, "REPAIR_PAUSE_MAX", 0.1)
-    monkeypatch.setattr(follower, "RETRY", 0.002)
-    monkeypatch.setattr(log, "RETRY", 0.002)
-    monkeypatch.setattr(writer, "GATHER", 0)
-    monkeypatch.setattr(writer, "PATIENCE", 60)
-    monkeypatch.setattr(history, "PATIENCE", 60)
-    monkeypatch.setattr(transfer, "PIECE", 16_384)
+    monkeypatch.setattr(follower, "CHECKPOINT_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(follower, "MAX_RETRY_SECONDS", 0.1)
+    monkeypatch.setattr(follower, "FIRST_REPAIR_RETRY_SECONDS", 0.05)
+    monkeypatch.setattr(follower, "MAX_REPAIR_RETRY_SECONDS", 0.1)
+    monkeypatch.setattr(follower, "RETRY_DELAY_SECONDS", 0.002)
+    monkeypatch.setattr(log, "RETRY_DELAY_SECONDS", 0.002)
+    monkeypatch.setattr(writer, "BATCH_DELAY_SECONDS", 0)
+    monkeypatch.setattr(writer, "WRITE_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr(history, "WRITE_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr(transfer, "CHUNK_BYTES", 16_384)
     with TemporaryDirectory(dir=MEMORY) as folder:
         replicas = Replicas(Path(folder))
         try:

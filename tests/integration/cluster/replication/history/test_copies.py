@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, BinaryIO
 import pytest
 
 from dkronpy.cluster.replication.history import log, transfer
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
 from tests.support.storage.replicas import ERA, comes_true
 
@@ -34,7 +34,7 @@ class Gate:
         expect = transfer._Transfer.expect
 
         async def slowly(talk: transfer._Transfer, kind: type) -> object:
-            if kind is transfer.PieceStored:
+            if kind is transfer.ChunkAck:
                 self.reached.set()
                 await self.opened.wait()
             return await expect(talk, kind)
@@ -48,9 +48,9 @@ async def test_a_short_absence_needs_no_copy(servers: Replicas) -> None:
     await comes_true(lambda: not servers.log())
     await three.stop()
     three.key = b"with this key it can't copy"
-    await fill(one, runs=log.PAGE + 5)
+    await fill(one, runs=log.ENTRIES_PER_PAGE + 5)
     await three.join()
-    assert await three.history.count(Query()) == log.PAGE + 6
+    assert await three.history.count(ExecutionQuery()) == log.ENTRIES_PER_PAGE + 6
     await servers.same()
 
 
@@ -58,8 +58,8 @@ async def test_a_short_absence_needs_no_copy(servers: Replicas) -> None:
 async def test_a_long_absence_ends_with_a_copy(
     servers: Replicas, monkeypatch: pytest.MonkeyPatch, restarted: bool
 ) -> None:
-    monkeypatch.setattr(log, "KEPT", 50_000)
-    monkeypatch.setattr(log, "AWAY", 0.1)
+    monkeypatch.setattr(log, "MAX_BYTES_FOR_ABSENT_SERVER", 50_000)
+    monkeypatch.setattr(log, "ABSENT_AFTER_SECONDS", 0.1)
     one, _, three = await servers.grown()
     await fill(one, "before", 1)
     await servers.same()
@@ -74,15 +74,15 @@ async def test_a_long_absence_ends_with_a_copy(
         await three.join()
     else:
         three.store.connect()
-        await comes_true(lambda: not three.history.whole.is_set())
-        await comes_true(three.history.whole.is_set)
+        await comes_true(lambda: not three.history.up_to_date.is_set())
+        await comes_true(three.history.up_to_date.is_set)
     assert len((await servers.same())["execution"]) == 21
     assert not list(three.path.parent.glob("*.old")) + list(three.path.parent.glob("*.copy"))
     assert three.path.stat().st_mode & 0o777 == 0o600
 
 
 async def test_the_source_keeps_writing_and_the_log_waits(servers: Replicas, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(log, "KEPT", 0)
+    monkeypatch.setattr(log, "MAX_BYTES_FOR_ABSENT_SERVER", 0)
     one, _ = await servers.grown(2)
     await fill(one)
     gate, three = Gate(monkeypatch), servers.add()
@@ -94,7 +94,7 @@ async def test_the_source_keeps_writing_and_the_log_waits(servers: Replicas, mon
     assert await one.history.delete("a", until=T0 + 9) == 10
     await fill(one, "meanwhile", 250)  # more than makes SQLite move its write-ahead log into the file
     assert len(servers.log()) > 250
-    assert not three.history.whole.is_set()
+    assert not three.history.up_to_date.is_set()
     gate.opened.set()
     for number in count():
         await one.history.write([ran("steady", T0 + number)], [])
@@ -119,14 +119,14 @@ async def test_a_copy_is_interrupted(servers: Replicas, monkeypatch: pytest.Monk
     await fill(one)
     gate, two = Gate(monkeypatch), servers.add()
     await two.start()
-    two.history.follow(ERA)
+    two.history.follow_era(ERA)
     await gate.reached.wait()
     stopped = one if who == "source" else two
     await stopped.stop()
     gate.opened.set()
     assert not two.contents()["execution"]
     await stopped.join()
-    await comes_true(two.history.whole.is_set)
+    await comes_true(two.history.up_to_date.is_set)
     assert len((await servers.same())["execution"]) == 20
 
 
@@ -157,11 +157,11 @@ async def test_a_full_disk_keeps_the_old_file(servers: Replicas, monkeypatch: py
         if when == "before":
             patch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=0))
         patch.setattr(transfer, "_write", write_little)
-        two.history.follow(ERA)
+        two.history.follow_era(ERA)
         reason = "free 18 MB" if when == "before" else "No space left"
         await comes_true(lambda: reason in str(two.history.fault))
-        assert await two.history.count(Query()) == 1
-    await comes_true(two.history.whole.is_set)
+        assert await two.history.count(ExecutionQuery()) == 1
+    await comes_true(two.history.up_to_date.is_set)
     await servers.same()
 
 
@@ -171,9 +171,9 @@ async def test_only_the_clusters_key_gets_a_copy(servers: Replicas) -> None:
     two = servers.add()
     two.key = b"another"
     await two.start()
-    two.history.follow(ERA)
+    two.history.follow_era(ERA)
     await comes_true(lambda: "--encrypt" in str(two.history.fault))
-    assert not two.history.whole.is_set()
+    assert not two.history.up_to_date.is_set()
     assert not two.contents()["execution"]
 
 
@@ -184,11 +184,11 @@ async def test_new_servers_wait_for_one_that_has_the_history(servers: Replicas) 
     two, three = servers.add(), servers.add()
     for server in (two, three):
         await server.start()
-        server.history.follow(ERA)
+        server.history.follow_era(ERA)
     await comes_true(lambda: "s3 (it lacks the cluster's history, too)" in str(two.history.fault))
     assert "s1 (its address is unknown)" in str(two.history.fault)
     await one.join()
-    await comes_true(lambda: two.history.whole.is_set() and three.history.whole.is_set())
+    await comes_true(lambda: two.history.up_to_date.is_set() and three.history.up_to_date.is_set())
     assert len((await servers.same())["execution"]) == 1
 
 
@@ -200,7 +200,7 @@ async def test_a_copy_waits_for_somebodys_long_query(servers: Replicas) -> None:
         connection.execute("SELECT count(*) FROM runs").fetchall()
         await fill(one, runs=1)
         await two.start()
-        two.history.follow(ERA)
+        two.history.follow_era(ERA)
         await comes_true(lambda: "long query" in str(two.history.fault))
-    await comes_true(two.history.whole.is_set)
+    await comes_true(two.history.up_to_date.is_set)
     assert len((await servers.same())["execution"]) == 1

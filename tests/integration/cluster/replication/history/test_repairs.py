@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.storage.history.contract import AuditQuery, HistoryDamaged, HistoryError, Query
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, HistoryDamagedError, HistoryError
 from tests.integration.cluster.replication.history.test_copies import fill
 from tests.integration.cluster.replication.history.test_eras import jobs
 from tests.integration.storage.history.conftest import T0, ran, sqlite
@@ -46,7 +46,7 @@ async def repaired(server: Replica, aside: str) -> None:
 
 async def follow(server: Replica) -> None:
     await server.start()
-    server.history.follow(ERA)
+    server.history.follow_era(ERA)
 
 
 @pytest.mark.parametrize("table", [None, "log_place", "execution"])
@@ -69,7 +69,7 @@ async def test_damage_that_only_a_read_finds(servers: Replicas) -> None:
     await two.stop()
     overwrite(two.path, "execution")
     await two.join()
-    with pytest.raises(HistoryDamaged, match=r"malformed.*copies"):
+    with pytest.raises(HistoryDamagedError, match=r"malformed.*copies"):
         await jobs(two)
     await repaired(two, "damaged")
     assert await jobs(two) == ["a"] * 3
@@ -89,7 +89,7 @@ async def test_a_single_server_does_not_start_with_a_damaged_file(servers: Repli
     one = await servers.alone()
     await one.stop()
     overwrite(one.path)
-    with pytest.raises(HistoryDamaged, match="restore a copy"):
+    with pytest.raises(HistoryDamagedError, match="restore a copy"):
         await one.start()
 
 
@@ -120,7 +120,7 @@ async def test_the_other_disks_have_gone_back_in_time(servers: Replicas, written
     await servers.same()
     assert await jobs(three) == ["a", *["y"] * written_since]
     async with sqlite(beside(three, "old")) as old:
-        assert await old.count(Query(job="x")) == 2
+        assert await old.count(ExecutionQuery(job="x")) == 2
 
 
 async def test_entries_that_somebody_has_deleted_come_with_a_copy(servers: Replicas) -> None:
@@ -144,7 +144,7 @@ async def test_without_a_source_it_says_what_to_do_and_waits(servers: Replicas) 
     await comes_true(lambda: two.history.fault == Mentions("s1 ( … address … unknown"))
     assert "file is not a database" in str(two.history.fault)
     assert "recover" not in str(two.history.fault)
-    assert not two.history.whole.is_set()
+    assert not two.history.up_to_date.is_set()
     await one.join()
     await repaired(two, "damaged")
     assert await jobs(two) == ["a"]
@@ -158,10 +158,10 @@ async def test_damage_that_all_servers_have_stops_no_write(servers: Replicas) ->
     for server in (one, two):
         overwrite(server.path, "act")
         await server.join()
-    with pytest.raises(HistoryDamaged):
-        await one.history.acts.newest(AuditQuery(), 1)
+    with pytest.raises(HistoryDamagedError):
+        await one.history.audit_log.list_newest(AuditQuery(), 1)
     await comes_true(lambda: "s2 (its file is damaged, too)" in str(one.history.fault))
-    assert one.history.whole.is_set()
+    assert one.history.up_to_date.is_set()
     assert not beside(one, "damaged").exists()
 
     async with asyncio.timeout(WITHIN):

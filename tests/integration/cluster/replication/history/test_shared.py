@@ -12,12 +12,19 @@ import pytest
 
 from dkronpy.cluster.leader.maintenance import index_outputs
 from dkronpy.cluster.replication.history import follower, log, writer
-from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.runs.execution import State
-from dkronpy.core.model.runs.figures import Figures, JobFigures
-from dkronpy.storage.history.contract import AuditQuery, HistoryError, HistoryFull, HistoryRejected, Query, Retention
-from dkronpy.storage.history.sql.indexed_tables import STEP
-from dkronpy.storage.store.contract import MAX_BYTES, Put
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
+from dkronpy.storage.history.contract import (
+    AuditQuery,
+    ExecutionQuery,
+    HistoryError,
+    HistoryFullError,
+    HistoryRejectedError,
+    RetentionPolicy,
+)
+from dkronpy.storage.history.sql.indexed_tables import RUNS_PER_TRANSACTION
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES, Put
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, piece, ran
 from tests.support.storage.memory_store import Fault
 from tests.support.storage.replicas import comes_true
@@ -40,23 +47,23 @@ def fill_disk(server: Replica, *, full: bool = True) -> None:
 
 async def test_every_kind_of_write_reaches_every_file(servers: Replicas) -> None:
     one, two, three = (server.history for server in await servers.grown())
-    assert two.acts is not None
-    assert three.acts is not None
+    assert two.audit_log is not None
+    assert three.audit_log is not None
     run, missed = ran("a", T0, reported="x"), idle("a", T0 + 1, state=State.MISSED)
     await one.write([run, missed, ran("b", T0), ran("b", T0 + 1)], [piece(run, 0, b"abc")])
     await two.write_output(piece(run, 3, b"def"))
     await three.replace_output(*run.key, b"moved", size=6)
     await one.rewrite("a", {missed.key: None})
-    await two.write_figures([JobFigures(job, 1, 0, Figures(origin=1, changes=1)) for job in "ab"])
+    await two.write_statistics([JobStatistics(job, 1, 0, RunStatistics(origin=1, changes=1)) for job in "ab"])
     assert await three.delete("b", until=T0 + 1) == 2
-    await two.acts.write({str(number): AuditEntry(T0, "anna", "created", "job") for number in (1, 2)})
-    await three.acts.prune("2")
+    await two.audit_log.write({str(number): AuditEvent(T0, "anna", "created", "job") for number in (1, 2)})
+    await three.audit_log.prune("2")
     await servers.same()
-    assert (await one.query(Query())).executions == (run,)
-    assert await two.find("x") == [run]
-    assert (await one.output(*run.key)).data == b"moved"
-    assert list(await one.figures_of("ab")) == ["a"]
-    assert [id for id, _ in await two.acts.newest(AuditQuery(), 10)] == ["2"]
+    assert (await one.query(ExecutionQuery())).executions == (run,)
+    assert await two.find_by_external_id("x") == [run]
+    assert (await one.read_output(*run.key)).data == b"moved"
+    assert list(await one.get_statistics("ab")) == ["a"]
+    assert [id for id, _ in await two.audit_log.list_newest(AuditQuery(), 10)] == ["2"]
     await comes_true(lambda: not servers.log())
 
 
@@ -71,16 +78,16 @@ async def test_failing_commits_lose_and_repeat_nothing(servers: Replicas, seed: 
     async def work(server: Replica, job: str) -> None:
         for number in range(6):
             run, gone = ran(job, T0 + number), ran(f"{job}-gone", T0 + number)
-            output = rng.randbytes(MAX_BYTES * 2 if number == 3 else 10)
+            output = rng.randbytes(MAX_COMMIT_BYTES * 2 if number == 3 else 10)
             await server.history.write([run, gone], [piece(run, 0, output)])
-            assert (await server.history.output(*run.key)).data == output
+            assert (await server.history.read_output(*run.key)).data == output
             assert await server.history.delete(gone.job, until=T0 + DAY) == 1
 
     await asyncio.gather(*(work(server, f"{server.name}-{job}") for server in members for job in "ab"))
     contents = await servers.same()
     assert len(contents["execution"]) == 36
     assert contents["day"] == [("2023-11-14", 72, 0)]
-    assert all(server.history.whole.is_set() for server in members)
+    assert all(server.history.up_to_date.is_set() for server in members)
     await comes_true(lambda: not servers.log())
 
 
@@ -94,7 +101,7 @@ async def test_writes_that_wait_share_a_commit(servers: Replicas) -> None:
 
 async def test_a_record_can_be_larger_than_a_commit(servers: Replicas) -> None:
     one, two = await servers.grown(2)
-    run = ran("a", T0, return_data="x" * 3 * MAX_BYTES)
+    run = ran("a", T0, return_data="x" * 3 * MAX_COMMIT_BYTES)
     await one.history.write([run], [])
     await two.history.catch_up()
     assert await two.history.get(*run.key) == run
@@ -105,14 +112,14 @@ async def test_a_large_write_that_fails_halfway_leaves_nothing(servers: Replicas
     faults = iter([None, Fault.FULL])
     one.store.fault = lambda _, operations: next(faults, None) if appends(operations) else None
     run = ran("a", T0)
-    with pytest.raises(HistoryFull):
-        await one.history.write([run], [piece(run, 0, b"x" * 2 * MAX_BYTES)])
+    with pytest.raises(HistoryFullError):
+        await one.history.write([run], [piece(run, 0, b"x" * 2 * MAX_COMMIT_BYTES)])
     assert not (await servers.same())["output"]
     await two.stop()
-    await one.history.write([run], [piece(run, 0, b"y" * 2 * MAX_BYTES)])
+    await one.history.write([run], [piece(run, 0, b"y" * 2 * MAX_COMMIT_BYTES)])
     await two.join()
     await servers.same()
-    assert (await two.history.output(*run.key)).data == b"y" * 2 * MAX_BYTES
+    assert (await two.history.read_output(*run.key)).data == b"y" * 2 * MAX_COMMIT_BYTES
 
 
 @pytest.mark.parametrize("group", [1 << 63, 1 << 70])
@@ -121,7 +128,7 @@ async def test_an_invalid_write_does_not_stop_the_log(servers: Replicas, group: 
     good = ran("a", T0)
     writes = one.history.write([ran("b", group)], [piece(good, 0, b"x")]), one.history.write([good], [])
     invalid, valid = await asyncio.gather(*writes, return_exceptions=True)
-    assert isinstance(invalid, HistoryRejected)
+    assert isinstance(invalid, HistoryRejectedError)
     assert valid is None
     contents = await servers.same()
     assert (len(contents["execution"]), contents["output"]) == (1, [])
@@ -146,15 +153,15 @@ async def test_the_writer_decides_how_much_output_is_kept(servers: Replicas) -> 
 async def test_the_leader_prunes_for_all_with_few_commits(servers: Replicas) -> None:
     one, two, _ = await servers.grown()
     jobs = [f"job{number}" for number in range(64)]
-    own = {"job0": Retention(count=3)}
-    assert not await two.history.prune(Retention(count=1), own=own, now=T0)
+    own = {"job0": RetentionPolicy(count=3)}
+    assert not await two.history.prune(RetentionPolicy(count=1), overrides=own, now=T0)
     await one.history.write([ran(job, T0 + number * SECOND) for job in jobs for number in range(3)], [])
     await one.history.write([idle("idle", T0 + number) for number in range(5)], [])
     await two.history.catch_up()
     commits: list[bool] = []
     two.store.fault = lambda _, operations: commits.append(appends(operations))
     two.store.latency = lambda: 0.02
-    while await two.history.prune(Retention(count=1), own=own, now=T0):
+    while await two.history.prune(RetentionPolicy(count=1), overrides=own, now=T0):
         pass
     assert len((await servers.same())["execution"]) == 63 + 3 + 2
     assert sum(commits) < len(jobs)
@@ -162,7 +169,7 @@ async def test_the_leader_prunes_for_all_with_few_commits(servers: Replicas) -> 
 
 async def test_a_server_that_does_not_lead_indexes_its_own_file(servers: Replicas) -> None:
     one, two = await servers.grown(2)
-    runs = [ran("a", T0 + number) for number in range(STEP + 1)]
+    runs = [ran("a", T0 + number) for number in range(RUNS_PER_TRANSACTION + 1)]
     await one.history.write(runs, [piece(run, 0, b"word") for run in runs])
     await two.history.catch_up()
 
@@ -185,7 +192,7 @@ async def test_readers_hear_of_output_that_another_server_writes(servers: Replic
     await one.history.write_output(piece(run, 0, b"live"))
     await comes_true(lambda: grown)
     assert grown == [run.key]
-    assert (await two.history.output(*run.key)).data == b"live"
+    assert (await two.history.read_output(*run.key)).data == b"live"
 
 
 async def test_without_the_store_reads_work_and_writes_fail(servers: Replicas, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -193,14 +200,14 @@ async def test_without_the_store_reads_work_and_writes_fail(servers: Replicas, m
     await two.history.write([ran("a", T0)], [])
     two.store.cut()
     with monkeypatch.context() as patch:
-        patch.setattr(writer, "PATIENCE", 0.05)
+        patch.setattr(writer, "WRITE_TIMEOUT_SECONDS", 0.05)
         with pytest.raises(HistoryError, match="the store has not taken"):
             await two.history.write([ran("b", T0)], [])
     await one.history.write([ran("c", T0)], [])
     with pytest.raises(HistoryError, match="can't read the history's log"):
         await two.history.catch_up()
-    assert await two.history.count(Query()) == 1
-    assert two.history.whole.is_set()
+    assert await two.history.count(ExecutionQuery()) == 1
+    assert two.history.up_to_date.is_set()
     two.store.connect()
     assert [row[0] for row in (await servers.same())["execution"]] == ["a", "c"]
 
@@ -208,15 +215,15 @@ async def test_without_the_store_reads_work_and_writes_fail(servers: Replicas, m
 async def test_writers_wait_while_only_one_file_has_a_long_log(
     servers: Replicas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(log, "LONGEST", 10_000)
-    monkeypatch.setattr(log, "KEPT", 0)
-    monkeypatch.setattr(log, "AWAY", 0)
+    monkeypatch.setattr(log, "MAX_LOG_BYTES", 10_000)
+    monkeypatch.setattr(log, "MAX_BYTES_FOR_ABSENT_SERVER", 0)
+    monkeypatch.setattr(log, "ABSENT_AFTER_SECONDS", 0)
     one, two = await servers.grown(2)
     await two.stop()
     run = ran("a", T0)
     await one.history.write_output(piece(run, 0, b"x" * 10_000))
     with monkeypatch.context() as patch:
-        patch.setattr(writer, "PATIENCE", 0.1)
+        patch.setattr(writer, "WRITE_TIMEOUT_SECONDS", 0.1)
         with pytest.raises(HistoryError, match="log is full"):
             await one.history.write([run], [])
     assert len(servers.log()) == 1
@@ -233,16 +240,16 @@ async def test_a_server_with_a_full_disk_says_so_and_gives_way(
     fill_disk(one)
     run = ran("a", T0)
     for _ in range(3):
-        with pytest.raises(HistoryFull, match="free some space"):
+        with pytest.raises(HistoryFullError, match="free some space"):
             await one.history.write([run], [piece(run, 0, b"x" * 100_000)])
     assert len(servers.log()) == 1
     assert "free some space" in str(one.history.fault)
-    assert one.history.whole.is_set()
+    assert one.history.up_to_date.is_set()
     with monkeypatch.context() as patch:
-        patch.setattr(follower, "BEHIND", 0)
-        await comes_true(lambda: not one.history.whole.is_set())
+        patch.setattr(follower, "MAX_LAG_SECONDS", 0)
+        await comes_true(lambda: not one.history.up_to_date.is_set())
     await two.history.write([ran("b", T0)], [])
     await asyncio.to_thread(fill_disk, one, full=False)
-    await comes_true(lambda: one.history.whole.is_set() and three.history.whole.is_set())
+    await comes_true(lambda: one.history.up_to_date.is_set() and three.history.up_to_date.is_set())
     assert one.history.fault is None
     assert len((await servers.same())["execution"]) == 2

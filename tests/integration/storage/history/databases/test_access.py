@@ -10,12 +10,12 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.postgresql.history import PostgresHistory
-from dkronpy.storage.history.server import HistoryAway
+from dkronpy.storage.history.server import HistoryUnavailableError
 from tests.integration.storage.history.conftest import T0, ran
 from tests.support.certificates import Authority
 from tests.support.servers import shared
@@ -126,22 +126,22 @@ async def test_renewed_certificates_and_passwords(guarded: Guarded) -> None:
     await guarded.change("two")
     history._connections.drop_idle()
     with pytest.raises(HistoryError, match=r"(?i)password"):
-        await history.count(Query())
+        await history.count(ExecutionQuery())
     guarded.password.write_text("two")
-    assert await history.count(Query()) == 1
+    assert await history.count(ExecutionQuery()) == 1
 
     certificate = guarded.folder / "client.pem"
     certificate.write_text("none")
     history._connections.drop_idle()
     with pytest.raises(HistoryError, match=f"sslcert {certificate}"):
-        await history.count(Query())
+        await history.count(ExecutionQuery())
     guarded.authority.issue(guarded.folder, "client")
-    assert await history.count(Query()) == 1
+    assert await history.count(ExecutionQuery()) == 1
 
     guarded.password.unlink()
     history._connections.drop_idle()
     with pytest.raises(HistoryError, match=f"history-password-file {guarded.password}: No such file"):
-        await history.count(Query())
+        await history.count(ExecutionQuery())
     await history.close()
 
 
@@ -149,14 +149,14 @@ async def test_what_the_server_or_the_client_rejects(guarded: Guarded, tmp_path:
     guarded.password.write_text("one")
     with pytest.raises(HistoryError) as refusal:  # no TLS, or no certificate of the client
         await guarded.history(guarded.bare).open()
-    assert not isinstance(refusal.value, HistoryAway)
+    assert not isinstance(refusal.value, HistoryUnavailableError)
     if guarded.kind is MysqlHistory:
         assert "add ?sslmode=verify-full to the URL" in str(refusal.value)
     Authority("another").write(tmp_path)
     history = guarded.history()
     await history.open()
-    with pytest.raises(HistoryAway, match=r"URL.* CA "):
-        await history.count(Query())
+    with pytest.raises(HistoryUnavailableError, match=r"URL.* CA "):
+        await history.count(ExecutionQuery())
     await history.close()
 
 
@@ -192,7 +192,7 @@ async def test_a_file_that_mongodb_can_not_use(tmp_path: Path) -> None:
     history = MongoHistory(f"{shared(MongoDb).dsn('x')}?tls=true&tlscafile={tmp_path}/ca.pem")
     with pytest.raises(HistoryError, match=f"tlsCAFile {tmp_path}/ca.pem") as refusal:
         await history.open()
-    assert not isinstance(refusal.value, HistoryAway)
+    assert not isinstance(refusal.value, HistoryUnavailableError)
 
 
 async def test_mongodb_gets_a_new_client_when_the_password_changes(tmp_path: Path) -> None:
@@ -205,10 +205,10 @@ async def test_mongodb_gets_a_new_client_when_the_password_changes(tmp_path: Pat
     await history.write([ran("a", T0)], [])
     client = history._server._client
     history._connections.drop_idle()
-    assert await history.count(Query()) == 1
+    assert await history.count(ExecutionQuery()) == 1
     assert history._server._client is client
     password.write_text("two")
     history._connections.drop_idle()
-    assert await history.count(Query()) == 1
+    assert await history.count(ExecutionQuery()) == 1
     assert history._server._client is not client
     await history.close()

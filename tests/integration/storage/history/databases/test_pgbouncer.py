@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import asyncpg
 import pytest
 
-from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from tests.integration.storage.history.conftest import T0, piece, ran
 from tests.support.servers import shared
@@ -44,13 +44,13 @@ async def test_several_histories_share_a_small_pool(pooler: PgBouncer) -> None:
         for n in range(30):
             run = ran(f"job{number}", T0 + n)
             await history.write([run], [piece(run, 0, b"text")])
-            pages = [history.query(Query(job=f"job{number}")) for _ in range(3)]
-            output, *found = await asyncio.gather(history.output(*run.key), *pages)
+            pages = [history.query(ExecutionQuery(job=f"job{number}")) for _ in range(3)]
+            output, *found = await asyncio.gather(history.read_output(*run.key), *pages)
             assert output.data == b"text"
             assert [len(page.executions) for page in found] == [n + 1] * 3
 
     await asyncio.gather(*(use(number, history) for number, history in enumerate(histories)))
-    assert [await history.count(Query()) for history in histories] == [60, 60, 30]
+    assert [await history.count(ExecutionQuery()) for history in histories] == [60, 60, 30]
     for history in histories:
         await history.close()
 
@@ -59,7 +59,7 @@ async def test_other_clients_keep_their_settings(pooler: PgBouncer) -> None:
     history = PostgresHistory(f"{pooler.dsn(await new_schema())}&statement_timeout=9s&options=-c%20work_mem%3D7MB")
     await history.open()
     await history.write([ran("a", T0)], [])
-    assert await history.count(Query()) == 1
+    assert await history.count(ExecutionQuery()) == 1
     seen = "SELECT array_agg(current_setting(name)) FROM unnest($1::text[]) AS name"
     names = ["search_path", "seq_page_cost", "statement_timeout", "work_mem"]
     own = await history._read(lambda tables: tables._postgres._connection.fetchval(seen, names))  # type: ignore[attr-defined]

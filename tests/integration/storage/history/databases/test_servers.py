@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import MongoTables
 from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory
 from dkronpy.storage.history.postgresql.history import PostgresConnection, PostgresHistory, PostgresTables
-from dkronpy.storage.history.server import HistoryAway, ServerHistory
+from dkronpy.storage.history.server import HistoryUnavailableError, ServerHistory
 from dkronpy.storage.history.sql.tables import SqlTables
 from tests.integration.storage.history.conftest import (
     DAY,
@@ -56,11 +56,11 @@ async def history(request: pytest.FixtureRequest) -> AsyncGenerator[Borrowed]:
 async def test_an_unreachable_server(
     kind: type[Any], caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.storage.history.mongodb.history.CONNECT_TIMEOUT", 0.3)
+    monkeypatch.setattr("dkronpy.storage.history.mongodb.history.CONNECT_TIMEOUT_SECONDS", 0.3)
     history: ServerHistory[Any] = kind(URLS[kind].format(f"127.0.0.1:{free_port()}"))
     await history.open()
-    for work in (history.write([ran("a", T0)], []), history.query(Query())):
-        with pytest.raises(HistoryAway) as error:
+    for work in (history.write([ran("a", T0)], []), history.query(ExecutionQuery())):
+        with pytest.raises(HistoryUnavailableError) as error:
             await work
         assert "geheim" not in str(error.value)
     await history.close()
@@ -115,13 +115,13 @@ async def test_reconnects_after_a_server_restart(kind: type[Postgres] | type[Mar
         await history.open()
         await history.write([ran("a", T0)], [piece(ran("a", T0), 0, b"text")])
         server.kill()
-        for work in (history.write([ran("a", T0 + 1)], []), history.count(Query())):
-            with pytest.raises(HistoryAway):
+        for work in (history.write([ran("a", T0 + 1)], []), history.count(ExecutionQuery())):
+            with pytest.raises(HistoryUnavailableError):
                 await work
         server.start()
         await history.write([ran("a", T0), ran("a", T0 + 1)], [piece(ran("a", T0), 0, b"text")])
-        assert await history.count(Query()) == 2
-        assert (await history.stats(1, today="2023-11-14"))[0].success == 2
+        assert await history.count(ExecutionQuery()) == 2
+        assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 2
         await history.close()
 
 
@@ -136,7 +136,7 @@ async def test_rejects_a_newer_schema(history: Borrowed) -> None:
     history._connections.drop_idle()
     history._migrated = False
     with pytest.raises(HistoryError, match="schema 99"):
-        await history.count(Query())
+        await history.count(ExecutionQuery())
 
 
 async def test_rejects_the_tables_of_another_program() -> None:
@@ -164,7 +164,7 @@ async def test_connection_errors_do_not_contain_the_password() -> None:
     ):
         with pytest.raises(HistoryError, match=wrong) as error:
             await history.open()
-        assert not isinstance(error.value, HistoryAway)
+        assert not isinstance(error.value, HistoryUnavailableError)
     for dsn in ("mysql://u:geheim@h/d?sslmod=require", "mysql://u:geheim@h/d?sslmode=sure"):
         with pytest.raises(ValueError, match="sslmod") as refusal:
             MysqlHistory(dsn)
@@ -214,34 +214,34 @@ async def test_every_statement_uses_an_index(name: str) -> None:
     failed = frozenset({State.FAILED, State.LOST})
     over = (State.SUCCESS, State.FAILED)
     queries = (
-        Query(job="job1"),
-        Query(job="job1", states=failed),
-        Query(job="job1", node="n1"),
-        Query(node="n1"),
-        Query(states=failed, since=T0 + 5),
+        ExecutionQuery(job="job1"),
+        ExecutionQuery(job="job1", states=failed),
+        ExecutionQuery(job="job1", node="n1"),
+        ExecutionQuery(node="n1"),
+        ExecutionQuery(states=failed, since=T0 + 5),
     )
     async with history._connections.use() as connection:
         recorded = RecordedPostgres(connection) if name == "postgresql" else RecordedMysql(connection)
         tables = PostgresTables(recorded) if isinstance(recorded, RecordedPostgres) else SqlTables(recorded)
-        for query in (*queries, Query()):
-            await tables.page(query, None, 20)
+        for query in (*queries, ExecutionQuery()):
+            await tables.read_page(query, None, 20)
         for query in queries:
             await tables.count(query)
-        await tables.executions([key])
-        await tables.find("id7")
-        await tables.last_pieces([key])
+        await tables.get_executions([key])
+        await tables.find_by_external_id("id7")
+        await tables.last_extents([key])
         await tables.extents(key, 0, 5)
         await tables.next_start(key, -1)
         await tables.previous("job1", State.SKIPPED, T0)
         await tables.next_job("job1")
         await tables.nth_group("job1", over, 20)
-        await tables.oldest("job1", over, T0 + 5, 20)
-        await tables.oldest("job1", None, T0 + 5, 20)
-        await tables.ended_before("job1", over, T0 + DAY, 20)
+        await tables.oldest_keys("job1", over, T0 + 5, 20)
+        await tables.oldest_keys("job1", None, T0 + 5, 20)
+        await tables.keys_ended_before("job1", over, T0 + DAY, 20)
         await tables.first_end("job1", over)
         await tables.unmerged_groups("job1", -1)
         if name == "postgresql":
-            await tables.add(runs[:3])
+            await tables.insert_new(runs[:3])
             await tables.begin_outputs([(key, 0, b"text")])
             await connection.execute("ANALYZE")
         assert len(recorded.statements) > 16
@@ -260,11 +260,11 @@ async def test_a_query_for_a_node_without_such_executions_uses_the_node_index() 
     await history.open()
     states = [State.LOST if n % 20 == 19 else State.SUCCESS for n in range(2000)]
     await history.write([ran(f"job{n % 20}", T0 + n, s, node=f"n{n % 4}") for n, s in enumerate(states)], [])
-    query = Query(node="n0", states=frozenset({State.LOST}))
+    query = ExecutionQuery(node="n0", states=frozenset({State.LOST}))
     async with history._connections.use() as connection:
         await connection.execute("ANALYZE")
         recorded = RecordedPostgres(connection)
-        await PostgresTables(recorded).page(query, None, 20)
+        await PostgresTables(recorded).read_page(query, None, 20)
         ((statement, parameters),) = recorded.statements.items()
         rows = await PostgresConnection(connection).fetch(f"EXPLAIN {statement}", **parameters)
     assert [row[0] for row in rows if "using by_node" in row[0]], rows
@@ -310,9 +310,9 @@ async def test_an_interrupted_write_is_counted_once() -> None:
         await history.close()
         await history.open()
         await history.write(runs, [])
-        counted = (await history.stats(1, today="2023-11-14"))[0]
+        counted = (await history.daily_counts(1, today="2023-11-14"))[0]
         assert (counted.success, counted.failed) == (1, 1), steps
-        assert await history.count(Query()) == 2
+        assert await history.count(ExecutionQuery()) == 2
         await history.close()
         if not broke_off:
             assert steps >= 4

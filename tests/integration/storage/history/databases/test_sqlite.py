@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from dkronpy.storage.history.contract import HistoryError, HistoryFull, Query, Retention
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError, HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
 from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
@@ -43,8 +43,8 @@ async def test_records_survive_reopening(path: Path) -> None:
         await history.write([run], [piece(run, 0, b"text")])
     async with sqlite(path) as history:
         assert await history.get(*run.key) == run
-        assert (await history.output(*run.key)).data == b"text"
-        assert (await history.stats(1, today="2023-11-14"))[0].success == 1
+        assert (await history.read_output(*run.key)).data == b"text"
+        assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 1
 
 
 async def test_dropped_output_takes_no_space(path: Path) -> None:
@@ -64,7 +64,7 @@ async def test_a_smaller_output_limit_applies_immediately(path: Path) -> None:
     async with sqlite(path) as history:
         await history.write([run], [piece(run, 0, b"0123456789")])
     async with sqlite(path, output_limit=lambda _: 4) as history:
-        assert (await history.output(*run.key)).data == b"6789"
+        assert (await history.read_output(*run.key)).data == b"6789"
 
 
 @pytest.mark.parametrize(
@@ -115,10 +115,10 @@ async def test_upgrades_every_earlier_schema(path: Path) -> None:
             old.execute(counted if version == 1 else "UPDATE execution SET size = 100")
         old.close()
         async with sqlite(path) as history:
-            assert (await history.query(Query())).executions == tuple(reversed(runs))
-            assert (await history.output(*runs[0].key)).data == b"te"
-            assert not await history.prune(Retention(size=250), now=T0)
-            assert await history.count(Query()) == 2
+            assert (await history.query(ExecutionQuery())).executions == tuple(reversed(runs))
+            assert (await history.read_output(*runs[0].key)).data == b"te"
+            assert not await history.prune(RetentionPolicy(size=250), now=T0)
+            assert await history.count(ExecutionQuery()) == 2
 
 
 async def test_a_truncated_file(path: Path) -> None:
@@ -127,7 +127,7 @@ async def test_a_truncated_file(path: Path) -> None:
     os.truncate(path, 4096)
     with pytest.raises(HistoryError, match="restore a copy"):
         async with sqlite(path) as history:
-            await history.query(Query())
+            await history.query(ExecutionQuery())
 
 
 async def test_a_damaged_record(path: Path) -> None:
@@ -137,7 +137,7 @@ async def test_a_damaged_record(path: Path) -> None:
         other.execute("UPDATE execution SET record = 'x' WHERE job = 'a'")
     other.close()
     async with sqlite(path) as history:
-        for work in (history.get("a", T0, 1, "n1"), history.query(Query()), history.write([ran("a", T0)], [])):
+        for work in (history.get("a", T0, 1, "n1"), history.query(ExecutionQuery()), history.write([ran("a", T0)], [])):
             with pytest.raises(HistoryError, match="a record is damaged"):
                 await work
         assert await history.get("b", T0, 1, "n1")
@@ -157,7 +157,7 @@ async def test_calls_fail_after_closing(path: Path) -> None:
     await history.open()
     await history.close()
     await history.close()
-    for work in (history.write([ran("a", T0)], []), history.count(Query())):
+    for work in (history.write([ran("a", T0)], []), history.count(ExecutionQuery())):
         with pytest.raises(HistoryError, match="not open"):
             await work
 
@@ -173,7 +173,7 @@ async def test_closing_finishes_accepted_writes(path: Path) -> None:
     results = await asyncio.gather(*tasks, return_exceptions=True)
     assert [result for n, result in enumerate(results) if n % 3] == [None] * 400
     async with sqlite(path) as again:
-        assert await again.count(Query()) == 600
+        assert await again.count(ExecutionQuery()) == 600
 
 
 async def test_a_failing_write_does_not_affect_others(path: Path) -> None:
@@ -181,26 +181,26 @@ async def test_a_failing_write_does_not_affect_others(path: Path) -> None:
         writes = [history.write([ran("a", T0 + n if n != 7 else 1 << 70)], []) for n in range(20)]
         results = await asyncio.gather(*writes, return_exceptions=True)
         assert [n for n, result in enumerate(results) if result is not None] == [7]
-        assert await history.count(Query()) == 19
+        assert await history.count(ExecutionQuery()) == 19
 
 
 async def test_pruning_is_repeated_after_a_failed_transaction(path: Path) -> None:
     async with sqlite(path) as history:
         await history.write([ran("a", T0 + n) for n in range(10)], [])
         await asyncio.gather(
-            history.prune(Retention(5), now=T0),
+            history.prune(RetentionPolicy(5), now=T0),
             history.write([ran("a", 1 << 70)], []),
             return_exceptions=True,
         )
-        await history.prune(Retention(5), now=T0)
-        assert await history.count(Query()) == 5
+        await history.prune(RetentionPolicy(5), now=T0)
+        assert await history.count(ExecutionQuery()) == 5
 
 
 async def test_a_call_of_prune_examines_few_jobs(path: Path) -> None:
     async with sqlite(path) as history:
-        assert not await history.prune(Retention(5), now=T0)
+        assert not await history.prune(RetentionPolicy(5), now=T0)
         await history.write([ran(f"job{n}", T0) for n in range(30)], [])
-        more = [await history.prune(Retention(5), now=T0, batch=10) for _ in range(4)]
+        more = [await history.prune(RetentionPolicy(5), now=T0, batch=10) for _ in range(4)]
         assert more == [True, True, True, False]
 
 
@@ -227,7 +227,7 @@ async def test_slow_reads_do_not_block_others(path: Path) -> None:
             assert await asyncio.to_thread(began.acquire, timeout=60)
         for n in range(50):
             await history.write([ran("b", T0 + n)], [])
-            assert await history.count(Query()) == n + 2
+            assert await history.count(ExecutionQuery()) == n + 2
         go_on.set()
         assert await asyncio.gather(*reads) == [1, 1]
 
@@ -260,11 +260,11 @@ async def test_output_that_does_not_fit_fails_alone(path: Path) -> None:
             history.write([ran("a", T0 + 3)], []),
             return_exceptions=True,
         )
-        assert [type(result) for result in results] == [type(None), HistoryFull, type(None)]
-        assert [e.group - T0 for e in (await history.query(Query())).executions] == [3, 1, 0]
+        assert [type(result) for result in results] == [type(None), HistoryFullError, type(None)]
+        assert [e.group - T0 for e in (await history.query(ExecutionQuery())).executions] == [3, 1, 0]
         connection.execute("PRAGMA max_page_count = 1000000")
         await history.write([ran("a", T0 + 2)], [chunk])
-        assert (await history.output(*run.key)).size == 200_000
+        assert (await history.read_output(*run.key)).size == 200_000
 
 
 @pytest.fixture
@@ -288,19 +288,19 @@ async def test_a_full_disk(small_disk: Path) -> None:
             for number in range(1000):
                 try:
                     await write(number)
-                except HistoryFull:
+                except HistoryFullError:
                     return number
             raise AssertionError("the disk never became full")
 
         written = await until_full()
         assert written > 10
-        assert await history.count(Query()) == written
-        with pytest.raises(HistoryFull, match="free some space"):
+        assert await history.count(ExecutionQuery()) == written
+        with pytest.raises(HistoryFullError, match="free some space"):
             await write(written)
         resized = await asyncio.create_subprocess_exec("mount", "-o", "remount,size=8m", str(small_disk))
         assert await resized.wait() == 0
         await write(written)
-        assert await history.count(Query()) == written + 1
+        assert await history.count(ExecutionQuery()) == written + 1
 
 
 WRITER = """
@@ -343,7 +343,7 @@ async def test_kill_loses_no_acknowledged_writes(path: Path, seconds: float) -> 
     assert len(answered) >= 8
     async with sqlite(path) as history:
         for number in range(8):
-            page = await history.query(Query(job=f"job{number}"), limit=100_000)
+            page = await history.query(ExecutionQuery(job=f"job{number}"), limit=100_000)
             stored = {e.group for e in page.executions}
             assert stored >= {group for client, group in answered if client == number}
             assert stored == set(range(1, len(stored) + 1))

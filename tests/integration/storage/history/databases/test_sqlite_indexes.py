@@ -11,7 +11,7 @@ import pytest
 
 from bench.history_bench import fill
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import Query, Retention
+from dkronpy.storage.history.contract import ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, T0, idle, piece, ran, sqlite
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
         await history.write([ran("a", T0 + n) for n in range(10)] + [idle("a", T0 + n) for n in range(10)], [])
         await history.write([idle("a", T0), run, ran("a", T0 + 1, State.FAILED)], [piece(run, 0, b"0123456789")])
         await history.write([], [piece(run, 5, b"56789abc"), piece(run, 20, b"x"), piece(run, 300_000, b"x")])
-        await history.query(Query())
+        await history.query(ExecutionQuery())
         for job, states, node, bounds, jobs in product(
             (None, "a"),
             (None, frozenset({State.SUCCESS}), frozenset({State.FAILED, State.SKIPPED})),
@@ -39,7 +39,7 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
             (False, True),
             (None, frozenset({"a", "b"})),
         ):
-            query = Query(
+            query = ExecutionQuery(
                 job=job,
                 states=states,
                 node=node,
@@ -52,18 +52,18 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
                 await history.query(query, limit=5, cursor=page.cursor)
             await history.count(query)
         await history.get(*run.key)
-        await history.output(*run.key, offset=-3)
-        await history.output(*run.key, offset=3)
-        await history.outputs([run.key], tail=3)
-        await history.stats(30, today="2023-11-14")
-        await history.prune(Retention(1000), now=T0)
+        await history.read_output(*run.key, offset=-3)
+        await history.read_output(*run.key, offset=3)
+        await history.read_tails([run.key], tail=3)
+        await history.daily_counts(30, today="2023-11-14")
+        await history.prune(RetentionPolicy(1000), now=T0)
         await history.write([ran("a", T0 + 20), idle("a", T0 + 21), ran("b", T0)], [])
-        await history.prune(Retention(1000, DAY, 100, 2000, 2 * DAY), now=T0 + DAY + DAY // 2)
-        await history.prune(Retention(3), now=T0)
+        await history.prune(RetentionPolicy(1000, DAY, 100, 2000, 2 * DAY), now=T0 + DAY + DAY // 2)
+        await history.prune(RetentionPolicy(3), now=T0)
         await history.write(
             [ran("a", T0 + 100 + n) for n in range(5)] + [idle("a", T0 + 100 + n) for n in range(5)], []
         )
-        await history.prune(Retention(2, age=2 * DAY), now=T0 + 2 * DAY + DAY // 2)
+        await history.prune(RetentionPolicy(2, age=2 * DAY), now=T0 + 2 * DAY + DAY // 2)
         await history.write([idle("a", T0)], [])
         await history.delete("a", until=T0 + 50)
         await history.delete("a", until=T0 + 500)
@@ -94,12 +94,12 @@ async def test_reads_the_newest_of_a_million_executions_quickly(path: Path) -> N
     fill(path, 1_000_000)
     async with sqlite(path) as history:
         for query in (
-            Query(job="busy"),
-            Query(job="busy", states=frozenset({State.FAILED})),
-            Query(job="busy", node="n3"),
-            Query(states=frozenset({State.LOST})),
-            Query(node="n1"),
-            Query(),
+            ExecutionQuery(job="busy"),
+            ExecutionQuery(job="busy", states=frozenset({State.FAILED})),
+            ExecutionQuery(job="busy", node="n3"),
+            ExecutionQuery(states=frozenset({State.LOST})),
+            ExecutionQuery(node="n1"),
+            ExecutionQuery(),
         ):
             times: list[float] = []
             for _ in range(9):

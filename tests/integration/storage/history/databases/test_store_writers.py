@@ -10,10 +10,10 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
-from dkronpy.core.model.runs.figures import Figures, JobFigures
-from dkronpy.storage.history.contract import DayCount, HistoryError, HistoryFull, Query, Retention
+from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
+from dkronpy.storage.history.contract import DayCount, ExecutionQuery, HistoryError, HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.store.history import StoreHistory
-from dkronpy.storage.store.contract import MAX_BYTES, MAX_PARTS, Put, StoreAccess
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Put, StoreAccess
 from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.integration.storage.history.conftest import DAY, T0, idle, piece, ran
 from tests.support.storage.etcd import Etcd
@@ -54,7 +54,7 @@ class Commits:
 
 
 async def everything(history: StoreHistory) -> list[Execution]:
-    return list((await history.query(Query(), limit=10_000)).executions)
+    return list((await history.query(ExecutionQuery(), limit=10_000)).executions)
 
 
 async def test_output_from_other_servers_does_not_disturb_the_leader() -> None:
@@ -76,21 +76,21 @@ async def test_two_servers_write_alternately() -> None:
             run = ran("a", T0 + n)
             await writer.write([run], [piece(run, 0, b"ab")])
             await reader.write([run, ran("b", T0 + n, State.FAILED)], [piece(run, 1, b"bc")])
-            assert (await writer.output(*run.key)).data == b"abc"
-        assert await one.stats(1, today=TODAY) == [DayCount(TODAY, 20, 20)]
-        assert await other.count(Query()) == 40
-        assert await other.count(Query(states=frozenset({State.FAILED}))) == 20
+            assert (await writer.read_output(*run.key)).data == b"abc"
+        assert await one.daily_counts(1, today=TODAY) == [DayCount(TODAY, 20, 20)]
+        assert await other.count(ExecutionQuery()) == 40
+        assert await other.count(ExecutionQuery(states=frozenset({State.FAILED}))) == 20
 
 
 async def test_an_emptied_store_stays_empty() -> None:
     store, run = MemoryStore(MemoryData()), ran("a", T0)
     await store.open()
-    history = StoreHistory(store, "dkron", landmark="dkron/leader/epoch")
+    history = StoreHistory(store, "dkron", required_key="dkron/leader/epoch")
     await history.open()
     with pytest.raises(HistoryError, match="the store is empty"):
         await history.write([run], [])
     with pytest.raises(HistoryError, match="the store is empty"):
-        await history.write_figures([JobFigures("a", 1, 0, Figures(origin=1, changes=1))])
+        await history.write_statistics([JobStatistics("a", 1, 0, RunStatistics(origin=1, changes=1))])
     with pytest.raises(HistoryError, match="the store is empty"):
         await history.write_output(OutputChunk(*run.key, 0, b"text"))
     assert (await store.list("")).entries == ()
@@ -119,8 +119,8 @@ async def test_two_servers_write_concurrently() -> None:
 
         await asyncio.gather(write(one, lost), write(other, true))
         assert await everything(one) == true[::-1]
-        assert await one.stats(1, today=TODAY) == [DayCount(TODAY, 40, 0)]
-        assert await one.count(Query()) == 40
+        assert await one.daily_counts(1, today=TODAY) == [DayCount(TODAY, 40, 0)]
+        assert await one.count(ExecutionQuery()) == 40
 
 
 async def test_a_server_sees_records_merged_by_another() -> None:
@@ -129,7 +129,7 @@ async def test_a_server_sees_records_merged_by_another() -> None:
         fires = [idle("a", T0 + n) for n in range(8)]
         await other.write([ran("b", T0)], [])
         await one.write(fires, [])
-        assert not await one.prune(Retention(3), now=T0)
+        assert not await one.prune(RetentionPolicy(3), now=T0)
         await other.write(fires, [])
         assert [(e.group - T0, e.count) for e in await everything(one) if e.job == "a"] == [
             (7, 1),
@@ -151,7 +151,7 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
         output = [piece(run, 0, b"text") for run in runs[-5:]]
 
         async def prune() -> None:
-            while await history.prune(Retention(6), now=T0):
+            while await history.prune(RetentionPolicy(6), now=T0):
                 pass
 
         failures: list[HistoryError] = []
@@ -163,12 +163,12 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
                     failures.append(error)
                 else:
                     break
-        assert [type(error) for error in failures] == [HistoryFull if fault is Fault.FULL else HistoryError]
+        assert [type(error) for error in failures] == [HistoryFullError if fault is Fault.FULL else HistoryError]
         found = await everything(history)
         assert [e.group - T0 for e in found] == [*range(111, 105, -1), 100, *range(29, 23, -1)]
         assert found[6].count == 6
-        assert await history.stats(1, today=TODAY) == [DayCount(TODAY, 30, 0)]
-        assert await history.count(Query()) == len(found)
+        assert await history.daily_counts(1, today=TODAY) == [DayCount(TODAY, 30, 0)]
+        assert await history.count(ExecutionQuery()) == len(found)
         assert len([key for key in data.entries if key.startswith("dkron:history/output/")]) == 5
         indexed = [key for key in data.entries if key.startswith(("dkron:history/states/", "dkron:history/nodes/"))]
         assert len(indexed) == 2 * len(found)
@@ -215,11 +215,11 @@ async def test_etcd_is_killed_under_load(tmp_path: Path) -> None:
         await more(lambda: written, 40)
         stop = True
         await asyncio.gather(*writing)
-        assert await one.count(Query()) == written
-        assert await one.stats(1, today=TODAY) == [DayCount(TODAY, written, 0)]
-        found = (await one.query(Query(), limit=100_000)).executions
+        assert await one.count(ExecutionQuery()) == written
+        assert await one.daily_counts(1, today=TODAY) == [DayCount(TODAY, written, 0)]
+        found = (await one.query(ExecutionQuery(), limit=100_000)).executions
         assert [e.group - T0 for e in found] == list(range(written))[::-1]
-        outputs = await one.outputs([e.key for e in found], tail=9)
+        outputs = await one.read_tails([e.key for e in found], tail=9)
         assert {output.data for output in outputs.values()} == {b"text"}
         for history, store in zip((one, other), stores, strict=True):
             await history.close()
@@ -239,8 +239,8 @@ async def test_uses_few_commits_and_none_too_large() -> None:
         assert len(commits.sizes) < before + 12
         run = ran("large", T0)
         await history.write([run], [piece(run, start, bytes(10_000)) for start in range(0, 1_000_000, 10_000)])
-        assert (await history.output(*run.key)).start == 1_000_000 - 16_384
-        assert max(commits.sizes) <= MAX_PARTS
+        assert (await history.read_output(*run.key)).start == 1_000_000 - 16_384
+        assert max(commits.sizes) <= MAX_COMMIT_PARTS
 
 
 @pytest.mark.parametrize("name", ["backup", "резервная-копия"])
@@ -261,18 +261,18 @@ async def test_fills_commits_but_none_beyond_their_bytes(max_parts: int, name: s
             runs = [ran(f"{name}-{n}", T0 + size * DAY + n * DAY // 9) for n in range(150)]
             await history.write([], [piece(run, 0, bytes(size)) for run in runs])
             await history.write([msgspec.structs.replace(run, error="x" * size) for run in runs], [])
-    assert MAX_BYTES - 16_000 < largest <= MAX_BYTES
+    assert MAX_COMMIT_BYTES - 16_000 < largest <= MAX_COMMIT_BYTES
 
 
 async def test_writes_figures_of_jobs_with_long_names() -> None:
     async with opened(MemoryStore()) as history:
         names = [f"{'ა' * 60}{number}" for number in range(50)]
         for size in range(4500, 4700, 10):
-            figures = Figures(0, size)
-            await history.write_figures(
-                [JobFigures(name, 7, 8, figures, None, bytes(size), bytes(size), name) for name in names]
+            figures = RunStatistics(0, size)
+            await history.write_statistics(
+                [JobStatistics(name, 7, 8, figures, None, bytes(size), bytes(size), name) for name in names]
             )
-        assert [of.figures for of in await history.figures()] == [figures] * 50
+        assert [of.figures for of in await history.list_statistics()] == [figures] * 50
 
 
 async def test_stores_a_run_and_its_output_in_one_commit() -> None:
@@ -288,9 +288,9 @@ async def test_stores_a_run_and_its_output_in_one_commit() -> None:
 async def test_keeps_at_most_100_executions_of_a_job() -> None:
     async with opened(MemoryStore()) as history:
         await history.write([ran("a", T0 + n) for n in range(150)], [])
-        while await history.prune(Retention(1000), now=T0):
+        while await history.prune(RetentionPolicy(1000), now=T0):
             pass
-        assert await history.count(Query(job="a")) == 100
+        assert await history.count(ExecutionQuery(job="a")) == 100
 
 
 async def test_a_failing_write_does_not_affect_others() -> None:
@@ -299,7 +299,7 @@ async def test_a_failing_write_does_not_affect_others() -> None:
         results = await asyncio.gather(*writes, return_exceptions=True)
         assert [n for n, result in enumerate(results) if result is not None] == [7]
         assert isinstance(results[7], ValueError)
-        assert await history.count(Query()) == 19
+        assert await history.count(ExecutionQuery()) == 19
 
 
 async def test_damage_is_reported() -> None:
@@ -308,7 +308,7 @@ async def test_damage_is_reported() -> None:
         await history.write([ran("a", T0)], [])
         key = next(key for key in data.entries if key.startswith("dkron:history/runs/"))
         data.entries[key] = type(data.entries[key])(key, b"x", data.revision)
-        for work in (history.query(Query()), history.get("a", T0, 1, "n1"), history.write([ran("a", T0)], [])):
+        for work in (history.query(ExecutionQuery()), history.get("a", T0, 1, "n1"), history.write([ran("a", T0)], [])):
             with pytest.raises(HistoryError, match="a record is damaged"):
                 await work
 
@@ -317,7 +317,11 @@ async def test_calls_fail_after_closing() -> None:
     store = MemoryStore()
     history = StoreHistory(store, "dkron")
     await history.close()
-    for work in (history.write([ran("a", T0)], []), history.count(Query()), history.prune(Retention(), now=T0)):
+    for work in (
+        history.write([ran("a", T0)], []),
+        history.count(ExecutionQuery()),
+        history.prune(RetentionPolicy(), now=T0),
+    ):
         with pytest.raises(HistoryError, match="not open"):
             await work
 
@@ -333,4 +337,4 @@ async def test_closing_finishes_accepted_writes() -> None:
     results = await asyncio.gather(*tasks, return_exceptions=True)
     assert [result for n, result in enumerate(results) if n % 3] == [None] * 200
     async with opened(MemoryStore(data)) as again:
-        assert await again.count(Query()) == 300
+        assert await again.count(ExecutionQuery()) == 300

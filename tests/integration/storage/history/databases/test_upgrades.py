@@ -8,12 +8,12 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
 from dkronpy.storage.history.mysql.schema import MIGRATIONS as MYSQL
 from dkronpy.storage.history.postgresql.history import PostgresHistory
 from dkronpy.storage.history.postgresql.schema import MIGRATIONS as POSTGRESQL
-from dkronpy.storage.history.server import HistoryAway
+from dkronpy.storage.history.server import HistoryUnavailableError
 from dkronpy.storage.history.sql.tables import execution_rows
 from tests.integration.storage.history.conftest import T0, piece, ran
 from tests.support.servers import shared
@@ -38,8 +38,8 @@ async def check(history: PostgresHistory | MysqlHistory) -> None:
     """Open the history, write and read."""
     await history.open()
     await history.write([RUN, ran("a", T0 + 1)], [piece(RUN, 0, b"text")])
-    assert await history.count(Query(job="a")) == 2
-    assert (await history.output(*RUN.key)).data == b"text"
+    assert await history.count(ExecutionQuery(job="a")) == 2
+    assert (await history.read_output(*RUN.key)).data == b"text"
     await history.close()
 
 
@@ -95,8 +95,8 @@ async def test_starts_on_a_read_only_postgresql(caplog: pytest.LogCaptureFixture
 
     history = PostgresHistory(f"{shared(Postgres).dsn(name)}&default_transaction_read_only=on")
     await history.open()
-    assert await history.count(Query()) == 2
-    with pytest.raises(HistoryAway, match="read-only"):
+    assert await history.count(ExecutionQuery()) == 2
+    with pytest.raises(HistoryUnavailableError, match="read-only"):
         await history.write([ran("b", T0)], [])
     await history.close()
     assert caplog.text == ""
@@ -145,8 +145,8 @@ async def test_starts_on_a_read_only_mariadb(tmp_path: Path, caplog: pytest.LogC
         await fetch("SET GLOBAL read_only = ON")
         history = MysqlHistory(clerk)
         await history.open()
-        assert await history.count(Query()) == 2
-        with pytest.raises(HistoryAway, match="read-only"):
+        assert await history.count(ExecutionQuery()) == 2
+        with pytest.raises(HistoryUnavailableError, match="read-only"):
             await history.write([ran("b", T0)], [])
         await history.close()
         assert caplog.text == ""

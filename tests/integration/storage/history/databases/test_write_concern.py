@@ -9,10 +9,10 @@ from pymongo.asynchronous.collection import AsyncCollection
 from pymongo.errors import BulkWriteError, WriteConcernError
 
 from dkronpy.core.model.runs.execution import State
-from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mongodb.tables import MongoTables
-from dkronpy.storage.history.server import HistoryAway
+from dkronpy.storage.history.server import HistoryUnavailableError
 from tests.integration.storage.history.conftest import T0, piece, ran
 from tests.support.servers import shared
 from tests.support.storage.databases import MongoDb, fresh
@@ -66,8 +66,8 @@ async def test_is_written_again(history: MongoHistory, monkeypatch: pytest.Monke
     seen = unacknowledged(monkeypatch)
     await history.write([RUN], [piece(RUN, 0, b"text")])
     assert seen[:2] == ["execution", "dkron_history"]
-    assert await history.count(Query()) == 1
-    assert (await history.stats(1, today="2023-11-14"))[0].success == 1
+    assert await history.count(ExecutionQuery()) == 1
+    assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 1
 
 
 async def test_differs_from_records_that_exist(history: MongoHistory, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -90,14 +90,14 @@ async def test_is_an_error_while_it_lasts(history: MongoHistory, monkeypatch: py
     with monkeypatch.context() as patch:
         unacknowledged(patch)
         patch.setattr(AsyncCollection, "update_one", rejected)
-        with pytest.raises(HistoryAway, match=r"majority.*replica set"):
+        with pytest.raises(HistoryUnavailableError, match=r"majority.*replica set"):
             await history.write([RUN], [])
     await history.write([RUN], [])
-    assert (await history.stats(1, today="2023-11-14"))[0].success == 1
+    assert (await history.daily_counts(1, today="2023-11-14"))[0].success == 1
 
 
 def test_other_errors_of_a_bulk_write() -> None:
     failed = {"writeErrors": [{"index": 0, "code": 2, "errmsg": "bad"}], "writeConcernErrors": []}
-    error = MongoHistory("mongodb://localhost/dkron")._translated(BulkWriteError(failed))
+    error = MongoHistory("mongodb://localhost/dkron")._translate_error(BulkWriteError(failed))
     assert isinstance(error, HistoryError)
-    assert not isinstance(error, HistoryAway)
+    assert not isinstance(error, HistoryUnavailableError)

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.schedule.zone_names import host_zone, known_zone
+from dkronpy.core.schedule.zone_names import detect_host_zone, load_zone
 from tests.support.mentions import Mentions
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"
@@ -42,7 +42,7 @@ def host(tmp_path):
         if copy:
             shutil.copy(FILES / copy, localtime)
         timezone.write_text(text)
-        return host_zone(tz and tz.replace("/etc/localtime", str(localtime)), localtime, timezone)
+        return detect_host_zone(tz and tz.replace("/etc/localtime", str(localtime)), localtime, timezone)
 
     return found
 
@@ -157,4 +157,4 @@ def test_a_new_name_needs_no_new_data_on_the_host(host):
 @given(st.one_of(st.text(), st.from_regex(r"[A-Z]{3}-?\d{1,2}([A-Z]{3}(,M\d.\d.\d,M\d.\d.\d)?)?", fullmatch=True)))
 def test_any_setting_gives_a_zone_or_an_error(setting):
     with contextlib.suppress(ScheduleError):
-        assert known_zone(host_zone(setting, Path("/nowhere"), Path("/nowhere"))) is not None
+        assert load_zone(detect_host_zone(setting, Path("/nowhere"), Path("/nowhere"))) is not None

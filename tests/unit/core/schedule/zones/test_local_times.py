@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import parse_time
 
 
 def in_berlin(text: str) -> object:
-    found = with_offsets({"timezone": "Europe/Berlin", "starts_at": text})
+    found = add_time_offsets({"timezone": "Europe/Berlin", "starts_at": text})
     assert isinstance(found, dict)
     return found["starts_at"]
 
@@ -71,13 +71,13 @@ def test_times_with_two_readings_or_none_are_rejected(text: str, message: str) -
 
 def test_blackouts_have_a_zone_of_their_own_or_that_of_their_job() -> None:
     times = {"start": "2027-01-02 18:00", "end": "2027-01-03 06:00"}
-    found = with_offsets({"timezone": "Europe/Berlin", "blackouts": [times, times | {"timezone": "Asia/Tokyo"}, 1]})
+    found = add_time_offsets({"timezone": "Europe/Berlin", "blackouts": [times, times | {"timezone": "Asia/Tokyo"}, 1]})
     assert isinstance(found, dict)
     berlin, tokyo, rest = found["blackouts"]
     assert (berlin["start"], berlin["end"]) == ("2027-01-02T17:00:00Z", "2027-01-03T05:00:00Z")
     assert (tokyo["start"], tokyo["end"]) == ("2027-01-02T09:00:00Z", "2027-01-02T21:00:00Z")
     assert rest == 1
-    found = with_offsets({"timezone": "Europe/Berlin", "blackouts": times})
+    found = add_time_offsets({"timezone": "Europe/Berlin", "blackouts": times})
     assert isinstance(found, dict)
     assert found["blackouts"] == [berlin]
 
@@ -85,14 +85,14 @@ def test_blackouts_have_a_zone_of_their_own_or_that_of_their_job() -> None:
 def test_a_date_alone_does_not_say_whether_it_is_included() -> None:
     data = {"expires_at": "2027-01-31", "blackouts": [{"start": "2027-01-01", "end": "2027-01-01"}]}
     with pytest.raises(SpecError) as error:
-        with_offsets(data)
+        add_time_offsets(data)
     assert [field for field, _ in error.value.errors] == ["expires_at", "blackouts.0.end"]
     assert "2027-02-01 00:00 or 2027-01-31 00:00" in str(error.value)
 
 
 def test_an_unknown_zone_is_named_once() -> None:
     with pytest.raises(SpecError) as error:
-        with_offsets({"timezone": "Berlin", "starts_at": "2027-01-01", "expires_at": "2027-01-02 09:00"})
+        add_time_offsets({"timezone": "Berlin", "starts_at": "2027-01-01", "expires_at": "2027-01-02 09:00"})
     assert [field for field, _ in error.value.errors] == ["timezone"]
     assert "Europe/Berlin" in str(error.value)
 

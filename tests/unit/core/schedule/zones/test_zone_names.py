@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError, parse
-from dkronpy.core.schedule.zone_names import _ABBREVIATIONS, advice, windows_zone
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zone_names import _ABBREVIATIONS, suggest_zone_name, windows_zone
+from dkronpy.core.schedule.zones import get_zone
 
 YEAR = [int(datetime(2026, month, 1, tzinfo=UTC).timestamp()) for month in range(1, 13)]
 
@@ -19,7 +19,7 @@ YEAR = [int(datetime(2026, month, 1, tzinfo=UTC).timestamp()) for month in range
 def suggested(name: str) -> list[str]:
     """Return the zones that the error for a name suggests."""
     with pytest.raises(ScheduleError) as error:
-        zone(name)
+        get_zone(name)
     assert error.value.field == "timezone"
     return re.findall(r"\b[A-Z][\w+-]*/[\w+/-]*\w|\bUTC(?=\?)", str(error.value).partition(": ")[2])
 
@@ -58,13 +58,13 @@ def test_an_offset_keeps_its_sign():
     for hours in range(-12, 15):
         if hours:
             for found in suggested(f"UTC{hours:+}"):
-                assert min(zone(found).span(at).offset for at in YEAR) == hours * 3600, found
+                assert min(get_zone(found).span(at).offset for at in YEAR) == hours * 3600, found
 
 
 def test_cities_show_their_abbreviation():
     for short, cities in _ABBREVIATIONS.items():
         for city in cities.split():
-            assert short in {zone(city).at(at * 10**9).tzname() for at in YEAR}, (short, city)
+            assert short in {get_zone(city).at(at * 10**9).tzname() for at in YEAR}, (short, city)
 
 
 def test_windows_names():
@@ -75,5 +75,5 @@ def test_windows_names():
 
 @given(st.one_of(st.text(), st.from_regex(r"(UTC|GMT|Etc/)?[+-]?\d{1,3}(:\d\d)?", fullmatch=True)))
 def test_any_name_gets_advice_that_works(name):
-    for found in re.findall(r"\b[A-Z]\w*/[\w+/-]*\w", advice(name)):
+    for found in re.findall(r"\b[A-Z]\w*/[\w+/-]*\w", suggest_zone_name(name)):
         assert parse("@daily", found)

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.schedule.zones import LAST_SECOND, Zone, zone
+from dkronpy.core.schedule.zones import LAST_SECOND, Zone, get_zone
 
 NAMES = sorted(name for name in available_timezones() if "/" in name)
 
@@ -21,12 +21,12 @@ def offset(name: str, second: int) -> int:
 
 @given(name=st.sampled_from(NAMES), second=st.integers(0, 5_000_000_000))
 def test_a_span_has_one_offset_and_ends_with_it(name, second):
-    span = zone(name).span(second)
+    span = get_zone(name).span(second)
     assert span.start <= second < span.end
     inside = range(span.start, span.end, max(1, (span.end - span.start) // 20))
     assert {offset(name, probe) for probe in [*inside, second, span.end - 1]} == {span.offset}
-    assert span.resume == span.start + offset(name, span.start - 1)
-    following = zone(name).span(span.end)
+    assert span.previous_local_end == span.start + offset(name, span.start - 1)
+    following = get_zone(name).span(span.end)
     assert following.start <= span.end < following.end
 
 
@@ -40,4 +40,4 @@ def test_every_change_of_a_century_is_found():
 
 
 def test_the_last_second_is_known():
-    assert zone("Europe/Berlin").span(LAST_SECOND).offset == 2 * 3600
+    assert get_zone("Europe/Berlin").span(LAST_SECOND).offset == 2 * 3600

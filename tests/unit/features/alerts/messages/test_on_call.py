@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.core.model.outage import Flapping, Occasion, Problem, Trend
+from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
+from dkronpy.core.model.outage import DurationTrend, Flapping, NotificationReason, OutageKind
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.features.alerts.messages.writing import payload, write
+from dkronpy.features.alerts.messages.writing import build_payload, write_message
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
 
 FLAPS = Flapping(NOW - 6 * DAY, outages=11, failures=12, runs=48, longest=2)
@@ -42,7 +42,7 @@ async def test_a_job_that_flaps() -> None:
     assert f"Take it: {URL}/take/sync.{FLAPS.since}.ops\n" in said
     assert "single failures give no message" in said
     assert "It works at the moment." not in await world.text(failed("sync", flapping=FLAPS))
-    assert await world.title(failed("sync", flapping=FLAPS, occasion=Occasion.REMINDER)) == (
+    assert await world.title(failed("sync", flapping=FLAPS, occasion=NotificationReason.REMINDER)) == (
         "sync still fails about every fourth run since Monday"
     )
 
@@ -50,13 +50,13 @@ async def test_a_job_that_flaps() -> None:
 @pytest.mark.parametrize(
     ("problem", "runs", "since", "title"),
     [
-        (Problem.FAILED, 4, NOW - HOUR, "x fails most runs since 01:32"),
-        (Problem.MISSED, 6, NOW - DAY, "x misses about every second run since yesterday"),
-        (Problem.LATE, 30, NOW - 7 * DAY, "x is late for about every tenth run since 13 Dec"),
-        (Problem.LONG, 75, NOW - 365 * DAY, "x takes too long in about one run in 25 since 20 Dec 2025"),
+        (OutageKind.FAILED, 4, NOW - HOUR, "x fails most runs since 01:32"),
+        (OutageKind.MISSED, 6, NOW - DAY, "x misses about every second run since yesterday"),
+        (OutageKind.LATE, 30, NOW - 7 * DAY, "x is late for about every tenth run since 13 Dec"),
+        (OutageKind.LONG, 75, NOW - 365 * DAY, "x takes too long in about one run in 25 since 20 Dec 2025"),
     ],
 )
-async def test_how_often_and_since_when(problem: Problem, runs: int, since: int, title: str) -> None:
+async def test_how_often_and_since_when(problem: OutageKind, runs: int, since: int, title: str) -> None:
     world = World()
     world.job("x")
     assert (
@@ -81,7 +81,7 @@ async def test_a_job_that_takes_longer_each_day() -> None:
     world = World()
     world.job("report", schedule="0 */2 * * *", expected=25 * MINUTE, executor_config={"timeout": "1h"})
     await world.ran("report", output=b"an old failure")
-    about = failed("report", problem=Problem.UNUSUAL, trend=Trend(NOW - 6 * DAY, 12 * MINUTE, 30 * MINUTE))
+    about = failed("report", problem=OutageKind.UNUSUAL, trend=DurationTrend(NOW - 6 * DAY, 12 * MINUTE, 30 * MINUTE))
     world.state(failed("report"), since=NOW)
     title, rows, advice, links = (await world.text(about)).split("\n\n")
     assert title == "report takes longer each day: from 12m to 30m since Monday"
@@ -96,23 +96,23 @@ async def test_a_job_that_takes_longer_each_day() -> None:
 @pytest.mark.parametrize(
     ("occasion", "pattern"),
     [
-        (Occasion.ESCALATED, r"Not taken: x failed.*db9\n\nOthers .*nobody"),
-        (Occasion.UNSILENCED, r"x .*still broken.*db9\n\n.*silence by anna"),
-        (Occasion.RETURNED, r"x .*still broken.*db9\n\n.*taken by anna.*nobody"),
-        (Occasion.TAKEN, r"x is taken by anna\n\nNode: "),
+        (NotificationReason.ESCALATED, r"Not taken: x failed.*db9\n\nOthers .*nobody"),
+        (NotificationReason.UNSILENCED, r"x .*still broken.*db9\n\n.*silence by anna"),
+        (NotificationReason.RETURNED, r"x .*still broken.*db9\n\n.*taken by anna.*nobody"),
+        (NotificationReason.TAKEN, r"x is taken by anna\n\nNode: "),
     ],
 )
-async def test_occasions(occasion: Occasion, pattern: str) -> None:
+async def test_occasions(occasion: NotificationReason, pattern: str) -> None:
     world = await broken("x")
     said = await world.text(failed("x", occasion=occasion, by="anna"))
     assert re.match(pattern, said)
-    assert ("Take it: " in said) == (occasion is not Occasion.TAKEN)
+    assert ("Take it: " in said) == (occasion is not NotificationReason.TAKEN)
 
 
 async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world = await broken("x")
     world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
-    about = failed("x", occasion=Occasion.ESCALATED)
+    about = failed("x", occasion=NotificationReason.ESCALATED)
     said = await world.text(about)
     assert re.match(r"x failed.*\n\n.*is taken by anna", said)
     assert "Take it" not in said
@@ -122,11 +122,12 @@ async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
 
 async def test_a_job_that_is_no_longer_watched() -> None:
     world = await broken("x", disabled=True)
-    said = await world.text(failed("x", occasion=Occasion.CLOSED, ended=NOW))
+    said = await world.text(failed("x", occasion=NotificationReason.CLOSED, ended=NOW))
     assert said.startswith("x is no longer watched: it was disabled\n")
     assert "ork" not in said
     assert (
-        await world.title(failed("y", occasion=Occasion.CLOSED, ended=NOW)) == "y is no longer watched: it was deleted"
+        await world.title(failed("y", occasion=NotificationReason.CLOSED, ended=NOW))
+        == "y is no longer watched: it was deleted"
     )
 
 
@@ -144,22 +145,22 @@ async def test_the_owner_and_the_first_lines_of_the_notes() -> None:
 async def test_what_does_not_run_because_of_it() -> None:
     world = await broken("extract", "other")
 
-    def after(name: str, *parents: Parent, require: Require = Require.ALL, **fields: Any) -> None:
+    def after(name: str, *parents: Parent, require: RequiredParents = RequiredParents.ALL, **fields: Any) -> None:
         world.job(name, depends_on=Dependency(parents, require), **fields)
 
     world.job("load", parent_job="extract")
     after("publish", Parent("load"), Parent("other"))
-    after("tidy", Parent("extract", Outcome.COMPLETION))
-    after("report", Parent("load", Outcome.COMPLETION))
-    after("rescue", Parent("extract", Outcome.FAILURE))
-    after("complain", Parent("load", Outcome.FAILURE))
-    after("either", Parent("extract"), Parent("other"), require=Require.ANY)
-    after("neither", Parent("extract"), Parent("publish"), require=Require.ANY)
+    after("tidy", Parent("extract", ParentOutcome.COMPLETION))
+    after("report", Parent("load", ParentOutcome.COMPLETION))
+    after("rescue", Parent("extract", ParentOutcome.FAILURE))
+    after("complain", Parent("load", ParentOutcome.FAILURE))
+    after("either", Parent("extract"), Parent("other"), require=RequiredParents.ANY)
+    after("neither", Parent("extract"), Parent("publish"), require=RequiredParents.ANY)
     after("off", Parent("extract"), disabled=True)
     about = failed("extract")
     world.state(about)
     assert "\nload, neither, publish and report wait" in await world.text(about)
-    world.state(about, problem=Problem.MISSED)
+    world.state(about, problem=OutageKind.MISSED)
     assert "load, neither, tidy, publish and report wait" in await world.text(about)
     world.state(about, ended=NOW)
     assert "for this" not in await world.text(about)
@@ -173,7 +174,7 @@ async def test_a_store_that_is_away_only_costs_the_link() -> None:
     world = await broken("x", "y")
 
     async def away(*_: object) -> str:
-        raise Unavailable("connection refused")
+        raise StoreUnavailableError("connection refused")
 
     world.take_path = away
     said = await world.text(failed("x"), failed("y"))
@@ -207,7 +208,7 @@ async def test_urgent_jobs_come_first() -> None:
     assert message.title == "Urgent: 5 jobs failed: payroll, a, b …"
     assert message.sections[0].items[0] == "payroll (urgent) failed on db1: no route to db9"
     assert message.sections[1].title == "payroll failed on db1: no route to db9"
-    missed = failed("payroll", urgent=True, problem=Problem.MISSED, detail="it was paused")
+    missed = failed("payroll", urgent=True, problem=OutageKind.MISSED, detail="it was paused")
     assert await world.title(*about[:2], missed) == "Urgent: payroll did not run; 2 jobs failed: a, b"
     assert await world.title(failed("payroll", urgent=True, ended=NOW, recovery_due=NOW)) == (
         "payroll works again after 48s"
@@ -216,7 +217,7 @@ async def test_urgent_jobs_come_first() -> None:
 
 async def test_a_digest() -> None:
     world = await broken("a", "b", "c", "d", "e")
-    about = [failed("a"), failed("b"), failed("c"), failed("d", ended=NOW), failed("e", problem=Problem.MISSED)]
+    about = [failed("a"), failed("b"), failed("c"), failed("d", ended=NOW), failed("e", problem=OutageKind.MISSED)]
     world.state(about[2], ended=NOW + HOUR)
     world.now += 5 * HOUR
     message = await world.message(*about, digest=True)
@@ -241,17 +242,19 @@ async def test_the_limit_is_that_of_an_owner() -> None:
 async def test_subjects_that_become_messages_of_their_own_all_get_details() -> None:
     world = await broken(*"abcde")
     about = notification(*map(failed, "abcde"))
-    assert [bool(job.output) for job in (await world.facts(about)).jobs] == [True, True, True, False, False]
-    assert all(job.output for job in (await world.facts(about, separate=True)).jobs)
+    assert [bool(job.output) for job in (await world.facts(about)).subjects] == [True, True, True, False, False]
+    assert all(job.output for job in (await world.facts(about, separate=True)).subjects)
 
 
 async def test_programs_learn_the_same() -> None:
     world = await broken("sync", owner_email="db@example.com", notes="Look at db9.")
     world.job("publish", parent_job="sync")
-    about = failed("sync", urgent=True, flapping=FLAPS, cause=CAUSE, occasion=Occasion.RETURNED, by="anna", since=DUE)
+    about = failed(
+        "sync", urgent=True, flapping=FLAPS, cause=CAUSE, occasion=NotificationReason.RETURNED, by="anna", since=DUE
+    )
     world.state(about, FLAPS)
     facts = await world.facts(notification(about), URL)
-    said = payload("id", facts, write(facts))
+    said = build_payload("id", facts, write_message(facts))
     take = f"{URL}/take/sync.{FLAPS.since}.ops"
     assert (said["event"], said["urgent"], said["digest"], said["take_url"]) == ("failure", True, False, take)
     expected = {
@@ -268,4 +271,4 @@ async def test_programs_learn_the_same() -> None:
     }
     assert {name: said["jobs"][0][name] for name in expected} == expected
     facts = await world.facts(notification(failed("sync", flapping=FLAPS, ended=NOW)))
-    assert payload("id", facts, write(facts))["event"] == "failure", "it still flaps"
+    assert build_payload("id", facts, write_message(facts))["event"] == "failure", "it still flaps"

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.outage import Occasion, Problem
+from dkronpy.core.model.outage import NotificationReason, OutageKind
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
-from dkronpy.features.alerts.messages.writing import payload, write
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
+from dkronpy.features.alerts.messages.writing import build_payload, write_message
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.features.notifying import DAY, DUE, MINUTE, NOW, URL, World, failed, notification
 
@@ -27,9 +27,9 @@ def world() -> World:
     return made
 
 
-async def as_json(world: World, subject: Subject) -> dict[str, Any]:
+async def as_json(world: World, subject: NotificationSubject) -> dict[str, Any]:
     facts = await world.facts(notification(subject))
-    return payload("id", facts, write(facts))["jobs"][0]
+    return build_payload("id", facts, write_message(facts))["jobs"][0]
 
 
 # ---- The error's line.
@@ -74,8 +74,8 @@ async def test_each_job_of_a_list_has_its_line(world: World) -> None:
 # ---- Runs that were blocked, replaced or skipped.
 
 
-def blocked(**fields: Any) -> Subject:
-    outage = {"problem": Problem.MISSED, "detail": "it waits for load, which has failed", "blocked_by": "load"}
+def blocked(**fields: Any) -> NotificationSubject:
+    outage = {"problem": OutageKind.MISSED, "detail": "it waits for load, which has failed", "blocked_by": "load"}
     return failed("x", group=0, last=0, **outage | fields)
 
 
@@ -89,15 +89,15 @@ async def test_a_blocked_job_points_at_the_job_above(world: World) -> None:
     assert f"Open load: {URL}/ui/#/jobs/load\n" in said
     assert "Run it now" not in said
     assert "dkron job explain load\n" in await world.text(blocked(), url="")
-    assert "Check why load" in await world.text(blocked(problem=Problem.LATE))
+    assert "Check why load" in await world.text(blocked(problem=OutageKind.LATE))
     assert (await as_json(world, blocked())).items() >= {"blocked_by": "load", "executions": []}.items()
-    assert (await world.title(blocked(occasion=Occasion.REMINDER))).startswith("x is still blocked: ")
+    assert (await world.title(blocked(occasion=NotificationReason.REMINDER))).startswith("x is still blocked: ")
     assert await world.title(blocked(ended=NOW, recovery_due=NOW)) == "x is no longer blocked: it waited for load"
 
 
 async def test_runs_that_newer_ones_replace_did_run(world: World) -> None:
     await world.ran("x", output=b"waiting for the lock\n", **REPLACED)
-    said = await world.text(failed("x", problem=Problem.MISSED, count=3))
+    said = await world.text(failed("x", problem=OutageKind.MISSED, count=3))
     assert said.startswith("x did not finish on db1: a newer run replaced it\n")
     assert "  | waiting for the lock\n" in said
     assert "Check whether it hangs." in said
@@ -120,7 +120,7 @@ async def test_a_cancelled_retry_shows_the_attempt_that_failed(
 
 async def test_a_fire_that_fell_into_a_pause(world: World) -> None:
     await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.PAUSED, **NEVER_STARTED)
-    said = await world.text(failed("x", problem=Problem.MISSED))
+    said = await world.text(failed("x", problem=OutageKind.MISSED))
     assert said.startswith("x did not run: all scheduling was paused\n")
     assert "end of the pause" in said
 
@@ -159,10 +159,10 @@ async def test_a_relapse_announces_that_the_recovery_waits(world: World) -> None
 
 
 @pytest.mark.parametrize(
-    "over", [failed("x", ended=NOW, recovery_due=NOW), failed("store", problem=Problem.FAULT, ended=NOW)]
+    "over", [failed("x", ended=NOW, recovery_due=NOW), failed("store", problem=OutageKind.FAULT, ended=NOW)]
 )
-async def test_nobody_is_reassured_beside_a_failure(world: World, over: Subject) -> None:
-    assert NOTHING_TO_DO in await world.text(over, failed("y", ended=NOW, recovery_due=NOW))
-    assert NOTHING_TO_DO not in await world.text(over, more=1)
-    for bad in (failed("y"), failed("y", ended=NOW), failed("disk/n1", problem=Problem.FAULT)):
-        assert NOTHING_TO_DO not in await world.text(over, bad)
+async def test_nobody_is_reassured_beside_a_failure(world: World, over: NotificationSubject) -> None:
+    assert NOTHING_TO_DO_ADVICE in await world.text(over, failed("y", ended=NOW, recovery_due=NOW))
+    assert NOTHING_TO_DO_ADVICE not in await world.text(over, more=1)
+    for bad in (failed("y"), failed("y", ended=NOW), failed("disk/n1", problem=OutageKind.FAULT)):
+        assert NOTHING_TO_DO_ADVICE not in await world.text(over, bad)

@@ -7,18 +7,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.features.alerts.messages.markup import without_mentions
-from dkronpy.features.alerts.messages.message import Link, Message, Section, Tone, as_text
-from dkronpy.features.alerts.messages.shortening import SHORTENED, clipped, fitted, length
+from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone, as_text
+from dkronpy.features.alerts.messages.shortening import SHORTENED_NOTE, shorten_to_fit, truncate, utf16_length
 
-LINK = Link("Details", "https://cron.example.com/ui/#/jobs/backup")
+LINK = MessageLink("Details", "https://cron.example.com/ui/#/jobs/backup")
 OUTPUT = "\n".join(f"line {number} {'x' * 200} end {number}" for number in range(20))
-DETAILS = Section("backup", "", (("Node", "db1"),), output=OUTPUT, advice="Fix the cause.", links=(LINK,))
-LIST = Section("Failed", items=(*(f"job-{number}" for number in range(50)), "and 50 more"))
-MESSAGE = Message("100 jobs failed", Tone.BAD, (LIST, LIST, DETAILS, DETAILS, Section(links=(LINK,))))
+DETAILS = MessageSection("backup", "", (("Node", "db1"),), output=OUTPUT, advice="Fix the cause.", links=(LINK,))
+LIST = MessageSection("Failed", items=(*(f"job-{number}" for number in range(50)), "and 50 more"))
+MESSAGE = AlertMessage("100 jobs failed", Tone.BAD, (LIST, LIST, DETAILS, DETAILS, MessageSection(links=(LINK,))))
 
 
 def shortened(limit: int) -> str:
-    return fitted(MESSAGE, as_text, lambda text: len(text) <= limit)
+    return shorten_to_fit(MESSAGE, as_text, lambda text: len(text) <= limit)
 
 
 def test_a_message_that_fits_stays_as_it_is() -> None:
@@ -32,13 +32,13 @@ def test_what_matters_most_stays_longest(limit: int) -> None:
     assert text.startswith("100 jobs failed")
     assert limit < 130 or LINK.url in text
     assert limit < 300 or "end 19" in text
-    assert limit < 700 or all(part in text for part in ("job-0", "and 50 more", "Fix the cause.", SHORTENED))
+    assert limit < 700 or all(part in text for part in ("job-0", "and 50 more", "Fix the cause.", SHORTENED_NOTE))
 
 
 @given(st.text(), st.integers(1, 20))
 def test_a_clipped_line_fits(line: str, limit: int) -> None:
-    short = clipped(line, limit)
-    assert length(short) <= limit
+    short = truncate(line, limit)
+    assert utf16_length(short) <= limit
     assert short == line or line.startswith(short.removesuffix("…"))
 
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.features.alerts.messages.transports.webhook import TemplateError, content_type, render
+from dkronpy.features.alerts.messages.transports.webhook import TemplateError, guess_content_type, render
 
 JSON, FORM = "application/json", "application/x-www-form-urlencoded"
 
@@ -18,8 +18,8 @@ def test_fields_and_filters() -> None:
     assert json.loads(render('{"t": "{{text|html}}"}', values, JSON)) == {"t": 'a "b" &amp; &lt;\u200bc&gt;'}
     assert json.loads(render('{"t": {{text|json}}, "j": {{jobs|json}}}', values, JSON))["j"] == [{"name": "x"}]
     assert render("<p>{{text}}</p>", values, "text/html; charset=utf-8").startswith("<p>a &quot;b&quot; &amp; &lt;")
-    assert content_type(' {"a": 1}') == JSON
-    assert content_type("hello") == "text/plain; charset=utf-8"
+    assert guess_content_type(' {"a": 1}') == JSON
+    assert guess_content_type("hello") == "text/plain; charset=utf-8"
 
 
 def test_a_list_as_text_mentions_nobody_and_as_json_stays_data() -> None:

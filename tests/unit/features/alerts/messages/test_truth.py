@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from dkronpy.core.model.outage import Flapping, Occasion, Problem
+from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
 from dkronpy.core.model.records import Drain
 from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
-from dkronpy.features.alerts.messages.faults import Unrepaired, end_text
+from dkronpy.features.alerts.messages.faults import UnrepairedEnd, format_alarm_end
 from dkronpy.features.alerts.messages.message import Tone, as_text
-from dkronpy.features.alerts.model.notification import Alarm, Subject
+from dkronpy.features.alerts.model.notification import Alarm, NotificationSubject
 from dkronpy.storage.catalog.mirror import Versioned
 from tests.conftest import seeds
 from tests.support.agents.host import health_checks
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification
 
-GONE: dict[str, Any] = {"problem": Problem.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
+GONE: dict[str, Any] = {"problem": OutageKind.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
 NEVER_RAN: dict[str, Any] = {"attempt": 0, "node": "", "started": None, "exit_code": None}
 
 # ---- Jobs.
@@ -32,14 +32,18 @@ async def test_jobs_that_took_long_or_were_late_have_not_failed() -> None:
     for name in "abc":
         world.job(name)
         await world.ran(name, state=State.RUNNING, finished=None)
-    about = [failed("a", problem=Problem.LONG), failed("b", problem=Problem.LONG), failed("c", problem=Problem.LATE)]
+    about = [
+        failed("a", problem=OutageKind.LONG),
+        failed("b", problem=OutageKind.LONG),
+        failed("c", problem=OutageKind.LATE),
+    ]
     assert await world.title(*about) == "2 jobs have been running too long: a, b; c started late on db1"
     await world.ran("d", state=State.SUCCESS, exit_code=0)
     world.job("d", expected=MINUTE // 2)
-    assert await world.title(failed("d", problem=Problem.LONG, ended=NOW)) == (
+    assert await world.title(failed("d", problem=OutageKind.LONG, ended=NOW)) == (
         "d took too long on db1, but succeeded: 1m, 30s expected"
     )
-    assert await world.title(failed("d", problem=Problem.LATE, ended=NOW, recovery_due=NOW)) == (
+    assert await world.title(failed("d", problem=OutageKind.LATE, ended=NOW, recovery_due=NOW)) == (
         "d has succeeded after it started late"
     )
 
@@ -50,7 +54,7 @@ async def test_a_reminder_describes_the_run_that_hangs() -> None:
     hanging = await world.ran("x", DUE - DAY, state=State.RUNNING, finished=None)
     world.mirror.executions["x"] = {hanging.key: Versioned(hanging, 1)}
     await world.ran("x", state=State.SKIPPED, reason=Reason.OVERLAP, **NEVER_RAN)
-    assert await world.title(failed("x", problem=Problem.LONG, group=DUE - DAY), reminder=True) == (
+    assert await world.title(failed("x", problem=OutageKind.LONG, group=DUE - DAY), reminder=True) == (
         "x has been running too long on db1: 1d so far"
     )
 
@@ -58,14 +62,14 @@ async def test_a_reminder_describes_the_run_that_hangs() -> None:
 @pytest.mark.parametrize(
     ("occasion", "title"),
     [
-        (Occasion.NEWS, "x failed, but works again"),
-        (Occasion.ESCALATED, "x failed, but works again"),
-        (Occasion.UNSILENCED, "x works again after 48s"),
-        (Occasion.REMINDER, "x works again after 48s"),
-        (Occasion.RETURNED, "x works again after 48s"),
+        (NotificationReason.NEWS, "x failed, but works again"),
+        (NotificationReason.ESCALATED, "x failed, but works again"),
+        (NotificationReason.UNSILENCED, "x works again after 48s"),
+        (NotificationReason.REMINDER, "x works again after 48s"),
+        (NotificationReason.RETURNED, "x works again after 48s"),
     ],
 )
-async def test_only_those_who_knew_of_a_failure_are_spared_it(occasion: Occasion, title: str) -> None:
+async def test_only_those_who_knew_of_a_failure_are_spared_it(occasion: NotificationReason, title: str) -> None:
     world = World()
     about = failed("x", occasion=occasion)
     world.state(about, ended=NOW, recovery_due=NOW)
@@ -79,7 +83,7 @@ async def test_a_job_that_broke_again_while_its_recovery_waited() -> None:
     about = failed("x", ended=NOW, recovery_due=NOW)
     message = await world.message(about)
     assert (message.title, message.tone) == ("x worked for a while, but is broken again", Tone.BAD)
-    assert (await world.facts(notification(about))).jobs[0].subject.ended, "the first incident is over"
+    assert (await world.facts(notification(about))).subjects[0].subject.ended, "the first incident is over"
 
 
 async def test_a_job_that_no_longer_runs_does_not_still_fail() -> None:
@@ -92,9 +96,9 @@ async def test_a_job_that_no_longer_runs_does_not_still_fail() -> None:
 
 async def test_an_unusual_run_ends_a_failure() -> None:
     world = World()
-    world.state(failed("x", problem=Problem.UNUSUAL, since=NOW))
+    world.state(failed("x", problem=OutageKind.UNUSUAL, since=NOW))
     assert await world.title(failed("x")) == "x failed, but works again"
-    assert await World().title(failed("x", problem=Problem.UNUSUAL, ended=NOW)) == "x succeeded, but looked unusual"
+    assert await World().title(failed("x", problem=OutageKind.UNUSUAL, ended=NOW)) == "x succeeded, but looked unusual"
 
 
 # ---- Nodes and alarms.
@@ -103,7 +107,7 @@ async def test_an_unusual_run_ends_a_failure() -> None:
 async def test_what_has_become_of_a_node() -> None:
     world = World()
     world.job("a", executor="docker")
-    about = [failed(name, problem=Problem.MISSED, node="n2") for name in "ab"]
+    about = [failed(name, problem=OutageKind.MISSED, node="n2") for name in "ab"]
     world.node("n2", alive=False)
     assert await world.title(*about) == "n2 is away: 2 jobs affected"
     assert "Start n2 again." in await world.text(about[0])
@@ -124,22 +128,22 @@ async def test_every_alarm_has_words_for_its_end() -> None:
     table = page[page.index("| alarm |") :].partition("\n\n")[0]
     names = [re.sub("[A-Z]+", "n2", name) for name in re.findall(r"^\| `(\S+)`", table, re.MULTILINE)]
     assert len(names) > 15
-    ends = [failed(name, problem=Problem.FAULT, detail="It is broken. Mend it.", ended=NOW) for name in names]
+    ends = [failed(name, problem=OutageKind.FAULT, detail="It is broken. Mend it.", ended=NOW) for name in names]
     titles = {await World().title(end) for end in ends}
     assert len(titles) == len(names)
     assert not [title for title in titles if re.search("broken|has ended|{", title)]
-    assert await World().title(failed("new/n2", problem=Problem.FAULT, ended=NOW)) == "The alarm new/n2 has ended"
+    assert await World().title(failed("new/n2", problem=OutageKind.FAULT, ended=NOW)) == "The alarm new/n2 has ended"
 
 
 @pytest.mark.parametrize(
     ("alarm", "end"),
     [
-        *(("node/n2", end) for end in Unrepaired),
-        *(("standby/link", end) for end in health_checks()["standby"].other_ends),
+        *(("node/n2", end) for end in UnrepairedEnd),
+        *(("standby/link", end) for end in health_checks()["standby"].other_end_texts),
     ],
 )
 async def test_an_alarm_that_ends_without_a_repair(alarm: str, end: str) -> None:
-    text = end_text(end, alarm)
+    text = format_alarm_end(end, alarm)
     said = await World().text(failed(alarm, **GONE | {"detail": text}, ended=NOW))
     assert said.startswith(f"{text[:-1]}\n\nAlarm: {alarm}\n")
 
@@ -164,19 +168,22 @@ async def test_an_alarm_that_ends_while_its_message_waits() -> None:
 async def test_alarms_among_jobs() -> None:
     world = World()
     world.node("n2", alive=False)
-    full = [failed(f"disk/{name}", problem=Problem.FAULT, detail=f"{name} is full. Free it.") for name in "abc"]
-    away = failed("x", problem=Problem.MISSED, node="n2")
+    full = [failed(f"disk/{name}", problem=OutageKind.FAULT, detail=f"{name} is full. Free it.") for name in "abc"]
+    away = failed("x", problem=OutageKind.MISSED, node="n2")
     assert await world.title(failed("node/n2", **GONE), full[0], away) == "a is full; n2 is away: x is affected"
     assert await world.title(*full) == "a is full; 2 more alarms"
 
 
 # ---- Any mixture of these.
 
-RUNS: dict[Problem, list[dict[str, Any]]] = {
-    Problem.FAILED: [{}, {"state": State.TIMED_OUT}],
-    Problem.MISSED: [{"state": State.MISSED, "reason": Reason.OUTSIDE_WINDOW, **NEVER_RAN}],
-    Problem.LATE: [{"state": State.RUNNING, "finished": None}, {"state": State.QUEUED, "finished": None, **NEVER_RAN}],
-    Problem.LONG: [{"state": State.RUNNING, "finished": None}],
+RUNS: dict[OutageKind, list[dict[str, Any]]] = {
+    OutageKind.FAILED: [{}, {"state": State.TIMED_OUT}],
+    OutageKind.MISSED: [{"state": State.MISSED, "reason": Reason.OUTSIDE_WINDOW, **NEVER_RAN}],
+    OutageKind.LATE: [
+        {"state": State.RUNNING, "finished": None},
+        {"state": State.QUEUED, "finished": None, **NEVER_RAN},
+    ],
+    OutageKind.LONG: [{"state": State.RUNNING, "finished": None}],
 }
 """The last run of an outage that lasts."""
 
@@ -198,7 +205,7 @@ class Story:
         self.troubled: list[bool] = []
         """For each job, whether it is in trouble when the message is sent."""
 
-    async def subject(self, name: str) -> Subject:
+    async def subject(self, name: str) -> NotificationSubject:
         chance, world = self.chance, self.world
         problem = chance.choice(self.problems)
         was_over, is_over, flaps = (chance.random() < share for share in self.shares)
@@ -206,15 +213,15 @@ class Story:
             name,
             problem=problem,
             count=chance.choice([1, 2]),
-            node=chance.choice(["", "n2"]) if problem in (Problem.MISSED, Problem.LATE) else "",
+            node=chance.choice(["", "n2"]) if problem in (OutageKind.MISSED, OutageKind.LATE) else "",
             ended=NOW if was_over else 0,
             recovery_due=chance.choice([0, NOW]) if was_over else 0,
-            occasion=chance.choice([one for one in Occasion if one is not Occasion.CLOSED]),
+            occasion=chance.choice([one for one in NotificationReason if one is not NotificationReason.CLOSED]),
             urgent=chance.random() < 0.2,
             flapping=Flapping(NOW - DAY, 3, 3, 12, problem=problem) if flaps else None,
         )
         world.job(name, expected=MINUTE // 2)
-        slow = problem in (Problem.LATE, Problem.LONG) and (was_over or is_over)
+        slow = problem in (OutageKind.LATE, OutageKind.LONG) and (was_over or is_over)
         await world.ran(name, **{"state": State.SUCCESS, "exit_code": 0} if slow else chance.choice(RUNS[problem]))
         again = was_over and not is_over
         world.state(
@@ -234,7 +241,7 @@ async def test_no_message_says_what_does_not_hold(seed: int) -> None:
         body = text.removesuffix("\n".join(message.notes) + "\n")
         problems = {subject.outage.problem for subject in about}
         untrue = {
-            r"(?i)\bfail(ed|s|ing)\b(?! or were missed)": Problem.FAILED not in problems,
+            r"(?i)\bfail(ed|s|ing)\b(?! or were missed)": OutageKind.FAILED not in problems,
             r"n2 is away|Start n2": story.node != "away",
             r"is back": story.node != "back",
             r"drained": story.node != "drained",

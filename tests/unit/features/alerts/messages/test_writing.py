@@ -7,12 +7,12 @@ import re
 import msgspec
 import pytest
 
-from dkronpy.core.model.outage import Problem
-from dkronpy.core.model.runs.execution import Obstacle, Origin, Reason, State, Trigger
-from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
-from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.core.model.outage import OutageKind
+from dkronpy.core.model.runs.execution import Obstacle, Reason, State, Trigger, TriggerOrigin
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
+from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, URL, World, failed
 
 
@@ -117,7 +117,7 @@ async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline
     world = World()
     world.job("x")
     await world.ran("x", attempt=0, node="", state=State.MISSED, reason=reason, error=error, started=None)
-    said = await world.text(failed("x", problem=Problem.MISSED, since=DUE))
+    said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE))
     assert re.match(rf"x did not run: .*{re.escape(headline)}", said)
     assert advice in said
 
@@ -127,13 +127,13 @@ async def test_a_missed_fire_in_a_shared_record() -> None:
     world.job("x")
     fields = {"attempt": 0, "node": "", "state": State.SKIPPED, "reason": Reason.PAUSED, "started": None}
     await world.ran("x", DUE - HOUR, last=DUE, count=60, **fields)
-    assert await world.title(failed("x", problem=Problem.MISSED)) == "x did not run: all scheduling was paused"
+    assert await world.title(failed("x", problem=OutageKind.MISSED)) == "x did not run: all scheduling was paused"
 
 
 async def test_a_job_that_runs_elsewhere() -> None:
     world = World()
     world.job("x", executor="external")
-    said = await world.text(failed("x", problem=Problem.MISSED, since=DUE))
+    said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE))
     assert said.startswith("x has not reported a run\n")
     assert "Run it now" not in said
 
@@ -143,14 +143,14 @@ async def test_a_run_that_is_late_or_too_long() -> None:
     world.job("x", expected=30 * MINUTE)
     waits = {"attempt": 0, "node": "", "state": State.QUEUED, "reason": Reason.GROUP_FULL, "started": None}
     await world.ran("x", finished=None, obstacle=Obstacle(full_groups=("db",)), **waits)
-    late = failed("x", problem=Problem.LATE, since=DUE)
+    late = failed("x", problem=OutageKind.LATE, since=DUE)
     assert await world.title(late) == "x has not started: all places in db are taken"
     await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=State.RUNNING, finished=None)
     about = {"group": DUE - HOUR, "last": DUE - HOUR}
-    assert await world.title(failed("x", problem=Problem.LATE, **about)) == (
+    assert await world.title(failed("x", problem=OutageKind.LATE, **about)) == (
         "x started late on db1: 20m after it was due"
     )
-    said = await world.text(failed("x", problem=Problem.LONG, **about))
+    said = await world.text(failed("x", problem=OutageKind.LONG, **about))
     assert said.startswith("x has been running too long on db1: 42m so far, 30m expected\n")
     assert "kill it if it hangs" in said
     assert "Run it now" not in said
@@ -167,7 +167,9 @@ async def test_a_run_that_took_too_long_and_what_came_later(newest: dict[str, ob
     world = World()
     world.job("x")
     await world.ran("x", exit_code=None, **newest)
-    assert (await world.text(failed("x", problem=Problem.LONG, detail="it has been running for 42m"))).startswith(says)
+    assert (await world.text(failed("x", problem=OutageKind.LONG, detail="it has been running for 42m"))).startswith(
+        says
+    )
 
 
 async def test_a_run_that_failed_on_one_node_and_was_lost_on_another() -> None:
@@ -185,7 +187,7 @@ async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
     world.job("x")
     await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.OVERLAP, started=None)
     for url in ("", URL):
-        said = await world.text(failed("x", problem=Problem.MISSED, since=DUE, detail="a run hangs"), url=url)
+        said = await world.text(failed("x", problem=OutageKind.MISSED, since=DUE, detail="a run hangs"), url=url)
         assert "earlier run hangs" in said
         assert "un it now" not in said, "that run would be skipped, too"
 
@@ -193,7 +195,7 @@ async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
 async def test_a_triggered_run() -> None:
     world = World()
     world.job("x")
-    await world.ran("x", trigger=Trigger.MANUAL, origin=Origin("anna", DUE))
+    await world.ran("x", trigger=Trigger.MANUAL, origin=TriggerOrigin("anna", DUE))
     assert "Triggered: Sun 20 Dec, 02:30 CET by anna, started 12s late\n" in await world.text(failed("x"))
 
 
@@ -234,7 +236,7 @@ async def test_jobs_are_grouped_by_their_reason() -> None:
         world.job(name)
         await world.ran(name, output=b"oh no" if name == "job2" else b"")
     world.node("db1", alive=False)
-    away = [failed(name, problem=Problem.MISSED, node="db1", since=DUE) for name in ("a", "b")]
+    away = [failed(name, problem=OutageKind.MISSED, node="db1", since=DUE) for name in ("a", "b")]
     about = [*map(failed, names), *away, failed("c", ended=NOW)]
     said = await world.message(*about)
     assert said.title == ("db1 is away: 2 jobs affected; 5 jobs failed: job0, job1, job2 …; c failed, but works again")
@@ -254,7 +256,7 @@ async def test_jobs_are_grouped_by_their_reason() -> None:
 async def test_more_jobs_than_a_message_lists() -> None:
     world = World()
     world.node("db1", alive=False)
-    about = [failed(f"job{number}", problem=Problem.MISSED, node="db1", since=DUE) for number in range(60)]
+    about = [failed(f"job{number}", problem=OutageKind.MISSED, node="db1", since=DUE) for number in range(60)]
     said = await world.text(*about, more=240, last=True)
     assert said.startswith("db1 is away: 60 jobs affected; 240 more jobs\n")
     assert ": job49 " in said
@@ -267,14 +269,16 @@ async def test_more_jobs_than_a_message_lists() -> None:
 
 async def test_faults_of_the_cluster() -> None:
     world = World()
-    fault = failed("node/db1", problem=Problem.FAULT, since=NOW - HOUR, detail="db1 is gone. Check its machine.")
+    fault = failed("node/db1", problem=OutageKind.FAULT, since=NOW - HOUR, detail="db1 is gone. Check its machine.")
     assert await world.text(fault) == (
         f"db1 is gone\n\nCheck its machine.\n\nSince: Sun 20 Dec, 00:32 UTC, 1h ago\n\nDashboard: {URL}/ui/#/\n"
     )
-    ended = Subject("node/db1", msgspec.structs.replace(fault.outage, ended=NOW))
-    assert (await world.text(ended)).startswith(f"db1 is back\n\n{NOTHING_TO_DO}\n\nAlarm: ")
+    ended = NotificationSubject("node/db1", msgspec.structs.replace(fault.outage, ended=NOW))
+    assert (await world.text(ended)).startswith(f"db1 is back\n\n{NOTHING_TO_DO_ADVICE}\n\nAlarm: ")
     assert await world.title(fault, failed("a")) == "db1 is gone; a failed"
-    titled = failed("node/St. Paul", problem=Problem.FAULT, title="St. Paul is gone.", detail="St. Paul is gone. Look.")
+    titled = failed(
+        "node/St. Paul", problem=OutageKind.FAULT, title="St. Paul is gone.", detail="St. Paul is gone. Look."
+    )
     assert (await world.text(titled)).startswith("St. Paul is gone\n\nLook.\n\n")
 
 
@@ -286,7 +290,7 @@ async def test_an_unchanged_definition() -> None:
     assert "Last worked: Sat 19 Dec, 02:31:12 CET, with the same definition\n" in await world.text(failed("x"))
 
     async def away(_: str) -> None:
-        raise Unavailable("connection refused")
+        raise StoreUnavailableError("connection refused")
 
     world.edits_of = away
     assert "Last worked: Sat 19 Dec, 02:31:12 CET\n" in await world.text(failed("x"))
@@ -300,7 +304,7 @@ async def test_without_the_history_a_message_is_still_useful() -> None:
     async def away(*_: object, **__: object) -> None:
         raise HistoryError("connection refused")
 
-    world.history.query = world.history.outputs = away
+    world.history.query = world.history.read_tails = away
     said = await world.text(failed("x"))
     assert said.startswith("x failed\n")
     assert "Run it now: " in said

@@ -12,10 +12,14 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.faults import Fault, RaisedBy
 from dkronpy.core.model.records import Drain
 from dkronpy.features.alerts.kinds import ALARMS
-from dkronpy.features.alerts.messages.faults import Unrepaired, end_text
+from dkronpy.features.alerts.messages.faults import UnrepairedEnd, format_alarm_end
 from dkronpy.features.alerts.model.notification import Alarm
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.features.alerts.watchdog.alarms import GONE, OVER, AlarmKeeper
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.watchdog.alarms import (
+    ABSENT_NODE_RESOLVE_DELAY_SECONDS,
+    RESOLVE_DELAY_SECONDS,
+    AlarmReconciler,
+)
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import Delete, Put
@@ -37,7 +41,7 @@ class World:
         self.clock = 1000.0
         self.leader = "s1"
         self.alive = {"s1", "s2", "s3"}
-        self.keepers: dict[str, AlarmKeeper] = {}
+        self.keepers: dict[str, AlarmReconciler] = {}
         self.stores: dict[str, MemoryStore] = {}
         self.mirrors: dict[str, Mirror] = {}
 
@@ -51,14 +55,14 @@ class World:
         mirror = self.mirrors[name] = Mirror(store, KEYS)
         watching = asyncio.create_task(mirror.run())
         await mirror.loaded.wait()
-        self.keepers[name] = AlarmKeeper(
+        self.keepers[name] = AlarmReconciler(
             name,
-            Alarms(store, mirror, self.now),
+            AlarmWriter(store, mirror, self.now),
             mirror,
             health_checks(),
-            in_charge=lambda kind: self.leader == name if kind in OF_LEADER or kind == "runner" else None,
-            leading=lambda: self.leader == name,
-            alive=lambda: self.alive,
+            is_responsible=lambda kind: self.leader == name if kind in OF_LEADER or kind == "runner" else None,
+            is_leader=lambda: self.leader == name,
+            live_nodes=lambda: self.alive,
             now=self.now,
         )
         yield
@@ -72,8 +76,10 @@ class World:
         while self.clock < end:
             self.clock += 5
             for name in sorted(self.alive & self.keepers.keys()):
-                await self.keepers[name].check(faults(name), self.clock)
-                await asyncio.gather(*(mirror.reached(self.data.revision) for mirror in self.mirrors.values()))
+                await self.keepers[name].reconcile(faults(name), self.clock)
+                await asyncio.gather(
+                    *(mirror.wait_for_revision(self.data.revision) for mirror in self.mirrors.values())
+                )
 
     @property
     def alarms(self) -> dict[str, Alarm]:
@@ -107,7 +113,7 @@ async def test_a_fault_that_comes_and_goes_is_one_alarm(world: World) -> None:
     (alarm,) = world.alarms.values()
     assert not alarm.ended
     assert world.data.revision == 1
-    await world.pass_time(OVER + 10, lambda name: {})
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda name: {})
     assert world.alarms["disk/s1"].ended
 
 
@@ -118,7 +124,7 @@ async def test_several_servers_raise_one_alarm(world: World) -> None:
     world.alive.remove("s1")
     await world.pass_time(10, lambda name: {"fires": Fault("Late.", f"seen by {name}")})
     assert world.alarms["fires"].by == "s2"
-    await world.pass_time(OVER + 10, lambda name: {})
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda name: {})
     assert world.alarms["fires"].ended
 
 
@@ -126,11 +132,15 @@ async def test_the_next_leader_continues_an_alarm_of_the_last_one(world: World) 
     gone = {"node/a1": Fault("a1 is gone.", "Start it.", 20, "a1")}
     await world.pass_time(30, lambda name: gone)
     world.leader = "s2"
-    await world.pass_time(OVER * 2, lambda name: gone)
+    await world.pass_time(RESOLVE_DELAY_SECONDS * 2, lambda name: gone)
     assert world.data.revision == 1
-    await world.pass_time(OVER + 10, lambda name: {})
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda name: {})
     assert world.alarms["node/a1"].ended
-    assert world.alarms["node/a1"].text == world.alarms["node/a1"].title == end_text(Unrepaired.REMOVED, "node/a1")
+    assert (
+        world.alarms["node/a1"].text
+        == world.alarms["node/a1"].title
+        == format_alarm_end(UnrepairedEnd.REMOVED, "node/a1")
+    )
     await world.pass_time(30, lambda name: gone)
     assert not world.alarms["node/a1"].ended, "it is gone again"
 
@@ -139,40 +149,40 @@ async def test_an_alarm_says_so_if_it_ends_without_a_repair(world: World) -> Non
     names = ("node/s2", "node/a1", "node-clock/a1", "node-clock/s2", "standby/link", "channel/ops")
     await world.pass_time(40, lambda _: dict.fromkeys(names, FULL))
     await world.stores["s1"].commit([], [Put(KEYS.drain("a1"), encode(Drain(1)))])
-    await world.pass_time(OVER + 10, lambda _: {})
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10, lambda _: {})
     assert all(world.alarms[name].ended for name in names)
     texts = {name: world.alarms[name].text for name in names if world.alarms[name].text != FULL.text}
     assert "pair" in texts.pop("standby/link")
     assert texts == {
-        "node/a1": Unrepaired.DRAINED.format(of="a1"),
-        "node-clock/a1": Unrepaired.GONE.format(of="a1", name="node-clock/a1"),
+        "node/a1": UnrepairedEnd.DRAINED.format(of="a1"),
+        "node-clock/a1": UnrepairedEnd.GONE.format(of="a1", name="node-clock/a1"),
     }
 
 
 async def test_alarms_of_a_server_that_is_gone_end(world: World) -> None:
     await world.pass_time(40, lambda name: {f"disk/{name}": FULL} if name == "s3" else {})
     world.alive.remove("s3")
-    await world.pass_time(GONE - 60, lambda name: {})
+    await world.pass_time(ABSENT_NODE_RESOLVE_DELAY_SECONDS - 60, lambda name: {})
     assert not world.alarms["disk/s3"].ended
     await world.pass_time(120, lambda name: {})
     assert world.alarms["disk/s3"].ended
-    assert world.alarms["disk/s3"].text == end_text(Unrepaired.LONG_GONE, "disk/s3")
+    assert world.alarms["disk/s3"].text == format_alarm_end(UnrepairedEnd.LONG_GONE, "disk/s3")
 
 
 async def test_knows_that_alarms_cannot_be_written(world: World) -> None:
     world.stores["s1"].fault = lambda guards, operations: StoreFault.FULL
     faults = {"disk/s1": Fault("Full.", "Free it.")}
     await world.pass_time(10, lambda name: faults if name == "s1" else {})
-    assert world.keepers["s1"].unwritten == "the store was made to be full"
+    assert world.keepers["s1"].write_error == "the store was made to be full"
     world.stores["s1"].fault = lambda guards, operations: None
     await world.pass_time(5, lambda name: faults if name == "s1" else {})
-    assert world.keepers["s1"].unwritten is None
+    assert world.keepers["s1"].write_error is None
     await world.stores["s1"].commit([], [Delete(KEYS.of(ALARMS)("disk/s1"))])
 
 
 async def test_the_alarm_about_an_agent_outlasts_its_reboot(world: World) -> None:
     await world.pass_time(40, lambda _: {"runner/a1": FULL})
-    await world.pass_time(GONE - 60, lambda _: {})
+    await world.pass_time(ABSENT_NODE_RESOLVE_DELAY_SECONDS - 60, lambda _: {})
     assert not world.alarms["runner/a1"].ended
     await world.pass_time(120, lambda _: {})
-    assert world.alarms["runner/a1"].text == end_text(Unrepaired.LONG_GONE, "runner/a1")
+    assert world.alarms["runner/a1"].text == format_alarm_end(UnrepairedEnd.LONG_GONE, "runner/a1")

@@ -9,7 +9,12 @@ from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.records import Pause
 from dkronpy.core.values.units import DAY
 from dkronpy.features.alerts.model.notification import Notification
-from dkronpy.features.alerts.watchdog.cluster_faults import LONG_PAUSE, cluster_checks, failing_channels, overdue_fires
+from dkronpy.features.alerts.watchdog.cluster_faults import (
+    LONG_PAUSE_NS,
+    channel_delivery_faults,
+    cluster_checks,
+    overdue_fires_fault,
+)
 from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.agents.host import fake_host
 
@@ -36,8 +41,8 @@ def test_only_nodes_that_vanished_are_gone() -> None:
 
 
 def test_a_pause_is_a_fault_once_it_is_long() -> None:
-    assert of_cluster(pause=Pause(NOW - LONG_PAUSE)) == {}
-    pause = Pause(NOW - LONG_PAUSE - 1, reason="moving", by="alice")
+    assert of_cluster(pause=Pause(NOW - LONG_PAUSE_NS)) == {}
+    pause = Pause(NOW - LONG_PAUSE_NS - 1, reason="moving", by="alice")
     (text,) = of_cluster(pause=pause).values()
     assert re.search(r"alice .*2027-01-14T07:59:59Z.*moving.*dkron unpause", text)
     assert of_cluster(pause=Pause(1, 2)) == {}
@@ -61,19 +66,21 @@ def test_a_dead_server_with_a_seat_in_the_store_is_one_story() -> None:
 
 def test_a_channel_fails_while_its_newest_message_is_tried_again() -> None:
     waiting = Notification("ops", 1, (), attempts=1, error="its mail server is away")
-    ((name, fault),) = failing_channels([waiting, Notification("web", 2, (), ended=3)], {}, 0).items()
+    ((name, fault),) = channel_delivery_faults([waiting, Notification("web", 2, (), ended=3)], {}, 0).items()
     assert name == "channel/ops"
     assert re.search(r"channel ops .*mail server is away", fault.text)
     assert fault.text.endswith(": dkron channel test ops")
-    assert failing_channels([waiting, Notification("ops", 2, ())], {}, 0) == {name: fault}, "that one wasn't tried yet"
-    assert failing_channels([Notification("ops", 2, (), ended=3), waiting], {}, 0) == {}
+    assert channel_delivery_faults([waiting, Notification("ops", 2, ())], {}, 0) == {name: fault}, (
+        "that one wasn't tried yet"
+    )
+    assert channel_delivery_faults([Notification("ops", 2, (), ended=3), waiting], {}, 0) == {}
     given_up = Notification("ops", 1, (), attempts=80, error="its mail server is away", ended=5)
-    assert failing_channels([given_up], {}, 0) == {}
+    assert channel_delivery_faults([given_up], {}, 0) == {}
 
 
 def test_mail_servers_may_defer_the_first_message_for_some_minutes() -> None:
-    (fault,) = failing_channels([Notification("ops", 1, (), error="450 4.2.0 greylisted")], {}, 0).values()
-    assert fault.patience > 600
+    (fault,) = channel_delivery_faults([Notification("ops", 1, (), error="450 4.2.0 greylisted")], {}, 0).values()
+    assert fault.alarm_after_seconds > 600
 
 
 def test_only_the_first_sentence_about_owners_names_none_of_them() -> None:
@@ -82,7 +89,7 @@ def test_only_the_first_sentence_about_owners_names_none_of_them() -> None:
         Notification("owner", made, (), address, error=f"the mail server rejects the receiver {address}")
         for made, address in enumerate(addresses)
     ]
-    ((name, fault),) = failing_channels(waiting, {}, 0).items()
+    ((name, fault),) = channel_delivery_faults(waiting, {}, 0).items()
     first, _, others = fault.text.partition(". ")
     assert name == "channel/owner"
     assert "owners" in first
@@ -91,7 +98,7 @@ def test_only_the_first_sentence_about_owners_names_none_of_them() -> None:
 
 
 def test_names_only_some_overdue_jobs() -> None:
-    text = overdue_fires("s1", {f"job{number}": NOW + number for number in range(100)}).text
+    text = overdue_fires_fault("s1", {f"job{number}": NOW + number for number in range(100)}).text
     assert "job0 (" in text
     assert "job4 (" in text
     assert "job5" not in text
@@ -100,8 +107,8 @@ def test_names_only_some_overdue_jobs() -> None:
 
 def test_a_rejected_message_is_a_fault_for_a_day_or_until_its_channel_changes() -> None:
     rejected = [Notification("ops", DAY, (), ended=DAY, error="550 no such user", rejected=True)]
-    (fault,) = failing_channels(rejected, {"ops": 1}, DAY + 1).values()
+    (fault,) = channel_delivery_faults(rejected, {"ops": 1}, DAY + 1).values()
     assert re.search(r"550 no such user.*not sent again", fault.text)
-    assert failing_channels(rejected, {"ops": 1}, 2 * DAY) == {}
-    assert failing_channels(rejected, {"ops": DAY + 1}, DAY + 2) == {}
-    assert failing_channels(rejected, {}, DAY + 2) == {}
+    assert channel_delivery_faults(rejected, {"ops": 1}, 2 * DAY) == {}
+    assert channel_delivery_faults(rejected, {"ops": DAY + 1}, DAY + 2) == {}
+    assert channel_delivery_faults(rejected, {}, DAY + 2) == {}

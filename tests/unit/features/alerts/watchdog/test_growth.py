@@ -10,22 +10,22 @@ from typing import Any
 import pytest
 
 from dkronpy.cluster.config import Backend
-from dkronpy.cluster.gossip.codec.messages import Address
-from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.cluster.gossip.codec.messages import GossipAddress
+from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
-from dkronpy.features.alerts.model.untagged import ANY_SERVER, multiplied
-from dkronpy.features.alerts.store.alarms import Alarms, open_alarms
-from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
-from dkronpy.features.alerts.watchdog.growth import SETTLED, GrowthWatcher, was_alone
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member, MemberStatus
+from dkronpy.features.alerts.model.untagged import ANY_SERVER_TAGS, find_multiplied_jobs
+from dkronpy.features.alerts.store.alarms import AlarmWriter, open_alarms
+from dkronpy.features.alerts.watchdog.alarms import AlarmReconciler
+from dkronpy.features.alerts.watchdog.growth import SINGLE_NODE_WAIT_SECONDS, GrowthWatcher, was_single_node
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.store.contract import Store
 from tests.support.agents.host import health_checks
 from tests.support.storage.memory_store import MemoryData
 from tests.unit.storage.catalog.server import server
 
-FIRST = Member("n1", "10.0.0.1", 8946, {EXECUTORS: "docker"})
+FIRST = Member("n1", "10.0.0.1", 8946, {EXECUTORS_TAG: "docker"})
 SECOND = Member("n2", "10.0.0.2", 8946, {})
 
 
@@ -35,25 +35,25 @@ class World:
     def __init__(self, store: Store, mirror: Mirror) -> None:
         self.mirror = mirror
         self.now = count(1).__next__
-        self.jobs = Jobs(store, mirror, self.now)
-        self.alarms = Alarms(store, mirror, self.now)
+        self.jobs = JobRecordWriter(store, mirror, self.now)
+        self.alarms = AlarmWriter(store, mirror, self.now)
         self.nodes = [FIRST]
         self.clock = 0.0
-        self.keeper = AlarmKeeper(
+        self.keeper = AlarmReconciler(
             "n1",
             self.alarms,
             mirror,
             health_checks(),
-            in_charge=lambda _: True,
-            leading=lambda: True,
-            alive=lambda: {"n1"},
+            is_responsible=lambda _: True,
+            is_leader=lambda: True,
+            live_nodes=lambda: {"n1"},
             now=self.now,
         )
         self.watcher: GrowthWatcher
 
     def start(self, *, alone_before: bool = False) -> None:
         self.watcher = GrowthWatcher(
-            self.mirror, self.alarms, nodes=lambda: self.nodes, leading=lambda: True, alone_before=alone_before
+            self.mirror, self.alarms, nodes=lambda: self.nodes, is_leader=lambda: True, alone_before=alone_before
         )
         self.watcher.start()
 
@@ -66,8 +66,8 @@ class World:
         """Let the watchdog check, and return the jobs that its fault names."""
         self.clock += after
         await self.watcher.record(self.clock)
-        faults = self.watcher.faults()
-        await self.keeper.check(faults, self.clock)
+        faults = self.watcher.find_faults()
+        await self.keeper.reconcile(faults, self.clock)
         if not faults:
             return ""
         return open_alarms(self.mirror)["untagged"].text.partition("runs them: ")[2].partition(".")[0]
@@ -83,7 +83,7 @@ async def test_names_the_jobs_that_now_run_more_than_once(world: World) -> None:
     world.start()
     await world.create("b")
     assert await world.named() == ""
-    await world.create("tagged", tags=ANY_SERVER)
+    await world.create("tagged", tags=ANY_SERVER_TAGS)
     await world.create("off", disabled=True)
     await world.create("elsewhere", executor="external")
     await world.create("container", executor="docker")
@@ -93,7 +93,7 @@ async def test_names_the_jobs_that_now_run_more_than_once(world: World) -> None:
     assert await world.named() == "a, b"
     since = open_alarms(world.mirror)["untagged"].since
 
-    await world.create("a", tags=ANY_SERVER)
+    await world.create("a", tags=ANY_SERVER_TAGS)
     await world.create("off")
     assert await world.named() == "b, off"
     await world.create("a")  # as dkron apply would
@@ -129,17 +129,17 @@ async def test_a_new_cluster_whose_first_server_was_alone_for_a_moment(world: Wo
 async def test_an_upgraded_cluster_whose_nodes_start_one_after_another(world: World) -> None:
     await world.create("old")
     world.start()
-    assert await world.named() == await world.named(SETTLED / 2) == ""
+    assert await world.named() == await world.named(SINGLE_NODE_WAIT_SECONDS / 2) == ""
     world.nodes = [FIRST, SECOND]
     assert await world.named() == ""
     world.nodes = [FIRST]
     world.start()
-    assert await world.named() == await world.named(2 * SETTLED) == ""
+    assert await world.named() == await world.named(2 * SINGLE_NODE_WAIT_SECONDS) == ""
     world.nodes = [FIRST, SECOND]
     assert await world.named() == ""
 
 
-@pytest.mark.parametrize(("alone_before", "waited"), [(True, 0), (False, SETTLED)])
+@pytest.mark.parametrize(("alone_before", "waited"), [(True, 0), (False, SINGLE_NODE_WAIT_SECONDS)])
 async def test_an_upgraded_single_server(world: World, alone_before: bool, waited: float) -> None:
     await world.create("old")
     world.start(alone_before=alone_before)
@@ -150,12 +150,14 @@ async def test_an_upgraded_single_server(world: World, alone_before: bool, waite
 
 
 def test_only_a_server_with_its_own_store_that_remembers_nobody_was_alone(tmp_path: Path) -> None:
-    assert was_alone(Backend.EMBEDDED, tmp_path)
-    assert not was_alone(Backend.ETCD, tmp_path)
-    GossipFiles(tmp_path / "gossip").save(Remembered({"a1": Address("10.0.1.1", 8946)}))
-    assert not was_alone(Backend.EMBEDDED, tmp_path)
+    assert was_single_node(Backend.EMBEDDED, tmp_path)
+    assert not was_single_node(Backend.ETCD, tmp_path)
+    GossipFiles(tmp_path / "gossip").save_members(SavedMembers({"a1": GossipAddress("10.0.1.1", 8946)}))
+    assert not was_single_node(Backend.EMBEDDED, tmp_path)
 
 
 def test_a_shadow_does_not_run_more_than_once() -> None:
     nodes = [Member(name, "127.0.0.1", 1, {}) for name in ("a", "b")]
-    assert multiplied([Job("job", executor="shell"), Job("shadow", executor="shell", shadow=True)], nodes) == ["job"]
+    assert find_multiplied_jobs(
+        [Job("job", executor="shell"), Job("shadow", executor="shell", shadow=True)], nodes
+    ) == ["job"]

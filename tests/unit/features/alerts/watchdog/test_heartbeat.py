@@ -10,13 +10,13 @@ from contextlib import asynccontextmanager
 import pytest
 
 from dkronpy.features.alerts.watchdog import heartbeat
-from dkronpy.features.alerts.watchdog.watchdog import call_monitor
+from dkronpy.features.alerts.watchdog.watchdog import send_heartbeats
 from tests.support.outside.receiver import Receiver, receiver
 
 
 @asynccontextmanager
 async def calling(url: str, schedules: list[bool]) -> AsyncGenerator[None]:
-    task = asyncio.create_task(call_monitor(url, lambda: schedules[0]))
+    task = asyncio.create_task(send_heartbeats(url, lambda: schedules[0]))
     yield
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
@@ -32,9 +32,9 @@ async def calls(monitor: Receiver, more: int) -> None:
 
 @pytest.fixture(autouse=True)
 def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(heartbeat, "HEARTBEAT_INTERVAL", 0.05)
-    monkeypatch.setattr(heartbeat, "SOON", 0.01)
-    monkeypatch.setattr(heartbeat, "HEARTBEAT_TIMEOUT", 0.5)
+    monkeypatch.setattr(heartbeat, "HEARTBEAT_INTERVAL_SECONDS", 0.05)
+    monkeypatch.setattr(heartbeat, "IDLE_POLL_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(heartbeat, "HEARTBEAT_TIMEOUT_SECONDS", 0.5)
 
 
 async def test_calls_while_the_cluster_schedules() -> None:

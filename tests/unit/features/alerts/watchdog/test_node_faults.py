@@ -11,9 +11,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.agent.status import lack_of_room
+from dkronpy.agent.status import check_free_space
 from dkronpy.core.model.faults import Faults, HealthCheck
-from dkronpy.features.alerts.watchdog.node_faults import CAUSE_KNOWN, node_faults, wrong_clocks
+from dkronpy.features.alerts.watchdog.node_faults import CAUSE_WAIT_SECONDS, clock_faults, merge_node_faults
 from tests.support.agents.host import health_checks
 
 GB = 1 << 30
@@ -22,8 +22,8 @@ FULL = {"disk": ["the disk of /data has 0 MB left"]}
 
 def due(told: Mapping[str, Faults], raised: Collection[str] = (), silenced: Collection[str] = ()) -> dict[str, str]:
     """Return the texts of the faults that become alarms."""
-    faults = node_faults(health_checks(), told, raised, silenced)
-    return {name: fault.text for name, fault in faults.items() if fault.patience < math.inf}
+    faults = merge_node_faults(health_checks(), told, raised, silenced)
+    return {name: fault.text for name, fault in faults.items() if fault.alarm_after_seconds < math.inf}
 
 
 def full(count: int) -> dict[str, Faults]:
@@ -34,7 +34,7 @@ def look(monkeypatch: pytest.MonkeyPatch, total: int, free: int, files: int = 0,
     disk = SimpleNamespace(f_frsize=GB, f_blocks=total, f_bavail=free, f_files=files, f_favail=free_files)
     with monkeypatch.context() as patch:
         patch.setattr(os, "statvfs", lambda _: disk)
-        return lack_of_room(Path("/data"))
+        return check_free_space(Path("/data"))
 
 
 def test_a_disk_is_full_by_share_and_size(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -61,15 +61,15 @@ def test_an_alarm_says_what_where_and_the_fix() -> None:
 
 
 def test_a_leader_whose_clock_is_off_causes_one_alarm() -> None:
-    ((name, text),) = due(wrong_clocks({"a1": -3.2, "a2": 1.9})).items()
+    ((name, text),) = due(clock_faults({"a1": -3.2, "a2": 1.9})).items()
     assert name == "node-clock/a1"
     assert re.search(r"clock .*a1 .* 3 s behind", text)
-    assert set(due(wrong_clocks(dict.fromkeys(full(100), 5.0)))) == {"node-clock"}
+    assert set(due(clock_faults(dict.fromkeys(full(100), 5.0)))) == {"node-clock"}
 
 
 def test_every_kind_has_words_for_its_end() -> None:
     for name, check in health_checks().items():
-        assert check.repaired_of or check.repaired != HealthCheck(name=name).repaired, name
+        assert check.resolved_text_by_subject or check.resolved_text != HealthCheck(name=name).resolved_text, name
 
 
 def test_a_full_disk_is_one_story() -> None:
@@ -77,16 +77,19 @@ def test_a_full_disk_is_one_story() -> None:
     ((name, text),) = due(told).items()
     assert name == "disk/a1"
     assert re.search(r"0 MB left.* a1 .*runner: No space left", text)
-    assert "runner/a1" in node_faults(health_checks(), told, (), ()), "an alarm that it already has does not end"
+    assert "runner/a1" in merge_node_faults(health_checks(), told, (), ()), "an alarm that it already has does not end"
 
 
 def test_failed_starts_make_the_alarm_of_their_cause_due_at_once() -> None:
     failing = {"starts": ["the journal can't be written"]}
-    assert node_faults(health_checks(), {"a1": failing}, (), ())["starts/a1"].patience == CAUSE_KNOWN
+    assert (
+        merge_node_faults(health_checks(), {"a1": failing}, (), ())["starts/a1"].alarm_after_seconds
+        == CAUSE_WAIT_SECONDS
+    )
     told = {"a1": {**FULL, **failing}}
     assert set(due(told)) == {"disk/a1"}
     assert re.search(r"a1 can't start.*journal", due(told)["disk/a1"])
-    assert node_faults(health_checks(), told, (), ())["disk/a1"].patience == 0
+    assert merge_node_faults(health_checks(), told, (), ())["disk/a1"].alarm_after_seconds == 0
 
 
 def test_many_nodes_share_one_alarm() -> None:

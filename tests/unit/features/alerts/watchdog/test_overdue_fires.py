@@ -8,16 +8,17 @@ import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.job import Early, Job, JobState
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.records import Cursor, Pause, RunRecord, Sweep
 from dkronpy.core.model.runs.execution import Execution, State
-from dkronpy.core.model.runs.figures import RunMark
-from dkronpy.core.planner.timing.exclusions import pack
-from dkronpy.features.alerts.watchdog.overdue_fires import LATE, OverdueFires
+from dkronpy.core.model.runs.statistics import ExecutionSummary
+from dkronpy.core.planner.timing.exclusions import pack_fires
+from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.store.contract import Event
+from dkronpy.storage.store.contract import StoreEvent
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 
@@ -38,10 +39,10 @@ class Follower:
         self.job = Job("report", T0 - MINUTE, schedule="10 8 * * *", timezone="UTC", **job)
         self.write(KEYS.job("report"), self.job)
         self.state()
-        self.fires = OverdueFires(self.mirror, self.history, lambda: self.now)
+        self.fires = OverdueFireDetector(self.mirror, self.history, lambda: self.now)
 
     def write(self, key: str, record: object) -> None:
-        self.mirror._apply([Event(key, encode(record), self.mirror.revision + 1)])
+        self.mirror._apply([StoreEvent(key, encode(record), self.mirror.revision + 1)])
 
     def state(self, **changes: Any) -> None:
         self.write(KEYS.state("report"), JobState(**{"adopted": self.job.since, **changes}))
@@ -60,10 +61,10 @@ class Follower:
 async def test_finds_a_leader_that_decides_nothing() -> None:
     follower = Follower()
     follower.write(KEYS.cursor(), Cursor(T0))
-    assert await follower.until(FIRE + LATE - 20 * SECOND, decides=False) == {}
-    assert await follower.until(FIRE + LATE + MINUTE, decides=False) == {"report": FIRE}
+    assert await follower.until(FIRE + MAX_DECISION_DELAY_NS - 20 * SECOND, decides=False) == {}
+    assert await follower.until(FIRE + MAX_DECISION_DELAY_NS + MINUTE, decides=False) == {"report": FIRE}
     follower.write(KEYS.cursor(), Cursor(FIRE, "report"))
-    follower.state(last_good=RunMark("1", FIRE, FIRE, FIRE, 0))
+    follower.state(last_good=ExecutionSummary("1", FIRE, FIRE, FIRE, 0))
     assert await follower.until(FIRE + 10 * MINUTE, decides=False) == {}
 
 
@@ -87,10 +88,10 @@ async def test_finds_an_edit_that_the_leader_ignores() -> None:
 @pytest.mark.parametrize(
     "outcome",
     [
-        {"last_good": RunMark("1", FIRE, FIRE, FIRE + SECOND, 0)},
-        {"last_bad": RunMark("1", FIRE, FIRE, FIRE + SECOND, 1)},
+        {"last_good": ExecutionSummary("1", FIRE, FIRE, FIRE + SECOND, 0)},
+        {"last_bad": ExecutionSummary("1", FIRE, FIRE, FIRE + SECOND, 1)},
         {"last_missed": FIRE + SECOND},
-        {"early": Early(1, T0, pack([FIRE]))},
+        {"early": EarlyFires(1, T0, pack_fires([FIRE]))},
         {"spent": True},
     ],
 )
@@ -153,5 +154,5 @@ async def test_expects_no_fires_of_jobs_that_are_disabled_or_deleted() -> None:
     assert await follower.until(FIRE + 10 * MINUTE) == {}
     follower = Follower()
     assert await follower.until(FIRE + 10 * MINUTE) == {"report": FIRE}
-    follower.mirror._apply([Event(KEYS.job("report"), None, follower.mirror.revision + 1)])
+    follower.mirror._apply([StoreEvent(KEYS.job("report"), None, follower.mirror.revision + 1)])
     assert await follower.until(FIRE + 11 * MINUTE) == {}

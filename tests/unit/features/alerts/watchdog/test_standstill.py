@@ -14,9 +14,16 @@ from dkronpy.core.model.faults import Fault
 from dkronpy.features.alerts.kinds import ALARMS, CHANNELS
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Receives
 from dkronpy.features.alerts.model.notification import Alarm, Notification
-from dkronpy.features.alerts.state.outbox import Delivery
-from dkronpy.features.alerts.store.alarms import Alarms
-from dkronpy.features.alerts.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
+from dkronpy.features.alerts.state.outbox import DeliveryResult
+from dkronpy.features.alerts.store.alarms import AlarmWriter
+from dkronpy.features.alerts.watchdog.standstill import (
+    BACKUP_SENDER_DELAY_SECONDS,
+    REPORT_DELAY_SECONDS,
+    RESOLVE_DELAY_SECONDS,
+    STANDSTILL_ALARM,
+    SchedulingStandstill,
+    StandstillReporter,
+)
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import Put
@@ -25,7 +32,7 @@ from tests.support.storage.memory_store import MemoryData, MemoryStore
 SECOND = 10**9
 KEYS = Keys("dkron", FEATURE_KINDS)
 MINUTE = 60
-DOWN = Standstill(Fault("No job starts: the store can't be read.", "Check the store."))
+DOWN = SchedulingStandstill(Fault("No job starts: the store can't be read.", "Check the store."))
 
 
 class World:
@@ -37,7 +44,7 @@ class World:
         self.data = MemoryData()
         self.servers: dict[str, StandstillReporter] = {}
         self.mirrors: dict[str, Mirror] = {}
-        self.trouble: dict[str, Standstill | None] = {}
+        self.trouble: dict[str, SchedulingStandstill | None] = {}
         self.leader = ""
         self.messages: list[tuple[str, str, Notification]] = []
         """By whom, with which id, and what was sent."""
@@ -63,30 +70,30 @@ class World:
         """Start a server. With `gossip`, it gets all recent events again."""
         mirror = self.mirrors[name]
 
-        async def send(id: str, notification: Notification) -> Delivery:
+        async def send(id: str, notification: Notification) -> DeliveryResult:
             if notification.channel in self.broken:
-                return Delivery(id, 0, "no route to host")
+                return DeliveryResult(id, 0, "no route to host")
             self.messages.append((name, id, notification))
-            return Delivery(id, 0)
+            return DeliveryResult(id, 0)
 
         self.servers[name] = StandstillReporter(
             name,
             self.folder / name,
             mirror,
-            Alarms(mirror._store, mirror, self.now),
-            servers=lambda: self.servers.keys(),
-            leading=lambda: self.leader == name,
+            AlarmWriter(mirror._store, mirror, self.now),
+            live_servers=lambda: self.servers.keys(),
+            is_leader=lambda: self.leader == name,
             send=send,
             broadcast=self.broadcast,
             now=self.now,
         )
         for event in reversed(self.events) if gossip else ():
-            self.servers[name].hear(event, self.clock)
+            self.servers[name].handle_event(event, self.clock)
 
     def broadcast(self, _name: str, payload: bytes) -> None:
         self.events.append(payload)
         for server in [*self.servers.values()]:
-            server.hear(payload, self.clock)
+            server.handle_event(payload, self.clock)
 
     async def pass_time(self, seconds: float) -> None:
         end = self.clock + seconds
@@ -95,12 +102,12 @@ class World:
             for name, server in [*self.servers.items()]:
                 await server.check(self.trouble.get(name), self.clock)
 
-    def all_see(self, trouble: Standstill | None) -> None:
+    def all_see(self, trouble: SchedulingStandstill | None) -> None:
         self.trouble = dict.fromkeys(self.servers, trouble)
 
     @property
     def alarm(self) -> Alarm | None:
-        held = next(iter(self.mirrors.values())).table(ALARMS).get(ALARM)
+        held = next(iter(self.mirrors.values())).table(ALARMS).get(STANDSTILL_ALARM)
         return None if held is None else held.value
 
 
@@ -120,7 +127,7 @@ async def world(tmp_path: Path) -> AsyncGenerator[World]:
 
 async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     world.all_see(DOWN)
-    await world.pass_time(LASTING)
+    await world.pass_time(REPORT_DELAY_SECONDS)
     assert world.messages == []
     await world.pass_time(30 * MINUTE)
     assert [(by, notification.channel) for by, _, notification in world.messages] == [("s1", "all"), ("s1", "ops")]
@@ -129,7 +136,7 @@ async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     assert (subject.outage.title, subject.outage.detail) == (DOWN.fault.title, DOWN.fault.text)
     ended = world.now()
     world.all_see(None)
-    await world.pass_time(OVER - 10)
+    await world.pass_time(RESOLVE_DELAY_SECONDS - 10)
     assert world.alarm is None
     await world.pass_time(20)
     assert world.alarm is not None
@@ -158,14 +165,14 @@ async def test_the_next_server_takes_over_when_the_first_is_dead(world: World) -
     await world.pass_time(10 * MINUTE)
     assert len(world.messages) == 2, "the message was sent already"
     world.all_see(None)
-    await world.pass_time(OVER + 10)
+    await world.pass_time(RESOLVE_DELAY_SECONDS + 10)
     assert world.alarm is not None
 
 
 async def test_the_next_server_takes_over_when_the_first_cannot_send(world: World) -> None:
     world.all_see(DOWN)
     world.trouble["s1"] = None  # it is too old to know, or hangs
-    await world.pass_time(LASTING + TAKE_OVER)
+    await world.pass_time(REPORT_DELAY_SECONDS + BACKUP_SENDER_DELAY_SECONDS)
     assert world.messages == []
     await world.pass_time(MINUTE)
     assert {by for by, _, _ in world.messages} == {"s2"}
@@ -204,19 +211,19 @@ async def test_a_server_that_is_cut_off_stays_silent(world: World) -> None:
     world.trouble = {"s1": DOWN}
     await world.pass_time(30 * MINUTE)
     assert (world.messages, world.alarm) == ([], None)
-    assert world.clock - world.servers["s3"].cut_off["s1"] <= 70, "the leader knows"
+    assert world.clock - world.servers["s3"].isolated_servers["s1"] <= 70, "the leader knows"
 
 
 async def test_a_leader_that_decides_nothing_does_not_report_itself(world: World) -> None:
     world.leader = "s1"
-    world.all_see(Standstill(Fault("s1 decides nothing.", "Restart it."), "s1"))
+    world.all_see(SchedulingStandstill(Fault("s1 decides nothing.", "Restart it."), "s1"))
     await world.pass_time(10 * MINUTE)
     assert {by for by, _, _ in world.messages} == {"s2"}
 
 
 async def test_a_single_server_reports_itself(world: World) -> None:
     del world.servers["s1"], world.servers["s2"]
-    world.all_see(Standstill(Fault("s3 decides nothing.", "Restart it."), "s3"))
+    world.all_see(SchedulingStandstill(Fault("s3 decides nothing.", "Restart it."), "s3"))
     await world.pass_time(2 * MINUTE)
     assert {by for by, _, _ in world.messages} == {"s3"}
 
@@ -229,7 +236,7 @@ async def test_ignores_foreign_events(world: World) -> None:
 
 
 async def test_the_end_names_what_people_were_told_even_if_the_reason_changes(world: World) -> None:
-    world.all_see(Standstill(Fault("s3 leads, but does not start all jobs.", "Restart it."), "s3"))
+    world.all_see(SchedulingStandstill(Fault("s3 leads, but does not start all jobs.", "Restart it."), "s3"))
     await world.pass_time(30 * MINUTE)
     world.all_see(DOWN)
     await world.pass_time(MINUTE)

@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.alerts.watchdog.watchdog import IDLE, Watchdog
+from dkronpy.features.alerts.watchdog.watchdog import LEADER_IDLE_SECONDS, Watchdog
 from tests.support.agents.host import fake_host
 
 NOW = 1_800_000_000 * SECOND
@@ -27,7 +27,7 @@ class World:
         self.held = False
         self.head = (NOW + SECOND, "backup")
         self.lead: Any = SimpleNamespace(
-            lag=0.0, board=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
+            lag=0.0, scheduler=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
         )
         metrics = SimpleNamespace(lead=self.lead)
         host = fake_host(
@@ -60,54 +60,54 @@ def world(tmp_path: Path) -> World:
 
 
 def test_a_healthy_leader_schedules(world: World) -> None:
-    assert world.watchdog.schedules()
+    assert world.watchdog.is_scheduling()
     assert world.standstill == ""
     world.faults["leader"] = ["can't write to the history: it is away"]
-    assert world.watchdog.schedules(), "jobs still run"
+    assert world.watchdog.is_scheduling(), "jobs still run"
 
 
 def test_a_standby_calls_no_monitor(world: World) -> None:
     world.held = True
-    assert not world.watchdog.schedules()
+    assert not world.watchdog.is_scheduling()
 
 
 def test_a_follower_calls_no_monitor(world: World) -> None:
-    world.leader, world.metrics.lead = "s2", None
-    assert not world.watchdog.schedules()
+    world.leader, world.metrics.leader_view = "s2", None
+    assert not world.watchdog.is_scheduling()
     assert world.standstill == ""
 
 
 def test_nobody_leads(world: World) -> None:
     world.leader = None
-    assert not world.watchdog.schedules()
+    assert not world.watchdog.is_scheduling()
     world.faults["clock"] = ["its clock is 9.0 s ahead: set it"]
     assert re.search(r"No server leads.* s1.*9.0 s ahead", world.standstill)
 
 
 def test_the_store_is_away(world: World) -> None:
     world.mirror.fault = "the store can't be read"
-    assert not world.watchdog.schedules()
+    assert not world.watchdog.is_scheduling()
     assert re.match(r"No job starts.*store can't be read", world.standstill)
 
 
 def test_a_leader_that_cannot_write(world: World) -> None:
-    world.watchdog._reconciler.unwritten = "the disk is full"
-    assert not world.watchdog.schedules()
+    world.watchdog._reconciler.write_error = "the disk is full"
+    assert not world.watchdog.is_scheduling()
     assert re.search(r"written.*disk is full", world.standstill)
 
 
 def test_a_leader_that_decides_nothing(world: World) -> None:
-    world.head, world.lead.lag = (NOW - 200 * SECOND, "backup"), 200.0
+    world.head, world.lead.lag_seconds = (NOW - 200 * SECOND, "backup"), 200.0
     world.faults["leader"] = ["fires are due, but none has been decided for 200 s"]
-    assert not world.watchdog.schedules()
+    assert not world.watchdog.is_scheduling()
     assert world.standstill == "", "it still commits, so it can report this itself"
     assert set(world.watchdog._overdue_fires()) == {"backup"}
-    world.watchdog._last_commit_seen = time.monotonic() - IDLE - 1
+    world.watchdog._last_commit_seen = time.monotonic() - LEADER_IDLE_SECONDS - 1
     assert "200 s" in world.standstill
 
 
 def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
-    world.leader, world.metrics.lead = "s2", None
-    world.watchdog._last_commit_seen = time.monotonic() - IDLE - 1
+    world.leader, world.metrics.leader_view = "s2", None
+    world.watchdog._last_commit_seen = time.monotonic() - LEADER_IDLE_SECONDS - 1
     world.watchdog._fires.overdue = {"backup": NOW}
     assert re.match(r"s2 leads.*backup", world.standstill)

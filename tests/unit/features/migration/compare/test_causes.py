@@ -7,10 +7,10 @@ import pytest
 from dkronpy.core.model.job import Concurrency
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.compare.terms import OwnFire
-from dkronpy.features.migration.compare.words import REMARKS, sentence
-from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind, Remark
-from dkronpy.features.migration.model.move import OldRun
+from dkronpy.features.migration.compare.messages import REMARK_MESSAGES, describe_mismatch
+from dkronpy.features.migration.compare.rules import OwnFire
+from dkronpy.features.migration.model.comparison import ComparisonRemark, Mismatch, MismatchCause, MismatchKind
+from dkronpy.features.migration.model.migration import OldRun
 from tests.support.mentions import Mentions
 from tests.support.migration.comparing import DAY, HOUR, MINUTE, START, two_sides
 
@@ -171,7 +171,7 @@ def test_equal_intervals_agree(phase: int) -> None:
     assessment = sides.assess(50 * MINUTE)
     assert (assessment.status, assessment.notes) == (
         "green",
-        [REMARKS[Remark.INTERVAL]],
+        [REMARK_MESSAGES[ComparisonRemark.INTERVAL]],
     )
 
 
@@ -242,5 +242,7 @@ def test_a_run_by_hand_has_an_unknown_cause() -> None:
 
 
 def test_every_difference_has_a_sentence() -> None:
-    sentences = {sentence(Mismatch(0, kind, cause, detail="{x}")) for kind in MismatchKind for cause in MismatchCause}
+    sentences = {
+        describe_mismatch(Mismatch(0, kind, cause, detail="{x}")) for kind in MismatchKind for cause in MismatchCause
+    }
     assert len(sentences) == len(MismatchKind) * len(MismatchCause)

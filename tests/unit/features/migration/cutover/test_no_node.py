@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dkronpy.features.migration.compare.folding import admit
-from dkronpy.features.migration.cutover.observer import NO_NODE
+from dkronpy.features.migration.compare.merging import accept_observation
+from dkronpy.features.migration.cutover.poller import NO_NODE_MESSAGE
 from dkronpy.features.migration.model.comparison import ComparisonRecord
-from dkronpy.features.migration.model.move import Observation
+from dkronpy.features.migration.model.migration import Observation
 
 
 def test_it_is_forgotten_once_there_is_a_node() -> None:
     record = ComparisonRecord(1)
-    admit(record, Observation("a", problem=NO_NODE), 2, copied=False)
-    assert record.lanes[""].problem == NO_NODE
-    admit(record, Observation("a", 1, 3, node="db1"), 3, copied=False)
+    accept_observation(record, Observation("a", problem=NO_NODE_MESSAGE), 2, from_file=False)
+    assert record.lanes[""].problem == NO_NODE_MESSAGE
+    accept_observation(record, Observation("a", 1, 3, node="db1"), 3, from_file=False)
     assert list(record.lanes) == ["db1"]

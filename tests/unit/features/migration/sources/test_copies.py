@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.sources.nrpe import NrpeImportOptions, read_nrpe
 from dkronpy.features.migration.sources.systemd import importer
 from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of
@@ -18,13 +18,13 @@ from tests.unit.features.migration.sources.systemd.test_systemd import ETC, LIB,
 LOCAL = "[Service]\nExecStart=/bin/local\n"
 
 
-def timer(path: Path) -> Mapped:
+def timer(path: Path) -> ImportedJob:
     (job,) = importer.read_timers([path], "", NOW)
     return job
 
 
 def checks(path: Path) -> dict[str, str]:
-    jobs = read_nrpe(path, Options("@daily"))
+    jobs = read_nrpe(path, NrpeImportOptions("@daily"))
     return {job.name: job.problem or job.document["executor_config"]["command"] for job in jobs}
 
 
@@ -34,7 +34,7 @@ def test_a_copy_never_gets_the_service_of_this_machine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str, name: str, local: str
 ) -> None:
     write(tmp_path, {f"{folder}/{name}.timer": NIGHT, f"here/{local}.service": LOCAL})
-    monkeypatch.setattr(importer, "SYSTEM", (tmp_path / "here",))
+    monkeypatch.setattr(importer, "SYSTEM_UNIT_DIRS", (tmp_path / "here",))
     assert f"can't find {name}.service" in timer(tmp_path / folder / f"{name}.timer").problem
 
 

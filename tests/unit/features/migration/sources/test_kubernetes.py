@@ -9,16 +9,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.api.jobs.validation import checked_job
-from dkronpy.core.options.executors import check
+from dkronpy.api.jobs.validation import validate_job
+from dkronpy.core.options.executors import check_executor_config
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.executors.found import installed
 from dkronpy.executors.kubernetes.options import read_template
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.sources.kubernetes.importer import manifests, read_cron_jobs, with_former_names
-from dkronpy.util.files.documents import Number
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.sources.kubernetes.importer import keep_stored_names, parse_manifests, read_cron_jobs
+from dkronpy.util.files.documents import VerbatimFloat
 from tests.support.migration.readings import command_of, fires_here, kinds
 
 installed()
@@ -51,12 +51,12 @@ def manifest(spec: dict[str, Any] | None = None, job: dict[str, Any] | None = No
     }
 
 
-def read(document: object, runtime: str = "") -> Mapped:
+def read(document: object, runtime: str = "") -> ImportedJob:
     (job,) = read_cron_jobs([("jobs.yml, document 1", document)], "", runtime)
     return job
 
 
-def one(document: object, runtime: str = "") -> Mapped:
+def one(document: object, runtime: str = "") -> ImportedJob:
     job = read(document, runtime)
     assert not job.problem
     return job
@@ -130,10 +130,10 @@ def test_containers_run_with_the_given_runtime() -> None:
     )
 
 
-def pod_of(job: Mapped) -> Any:
+def pod_of(job: ImportedJob) -> Any:
     """Return the pod's spec that a job has kept."""
     assert job.document["executor"] == "kubernetes"
-    assert not check("kubernetes", {**job.document["executor_config"]})
+    assert not check_executor_config("kubernetes", {**job.document["executor_config"]})
     return read_template(job.document["executor_config"]["template"]).pod
 
 
@@ -142,7 +142,7 @@ def test_the_whole_pod_is_kept_in_the_cluster() -> None:
         None,
         {"activeDeadlineSeconds": 900, "completions": 3, "ttlSecondsAfterFinished": 5},
         env=[{"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}],
-        resources={"limits": {"cpu": Number("0.50")}},
+        resources={"limits": {"cpu": VerbatimFloat("0.50")}},
     )
     template = document["spec"]["jobTemplate"]["spec"]["template"]
     template["metadata"] = {"annotations": {"a": "b"}, "creationTimestamp": None}
@@ -182,7 +182,10 @@ def test_lists_and_other_kinds() -> None:
     documents = [("a", {"kind": "Deployment"}), ("b", listed), ("c", "text"), ("d", None), ("e", {"a": 1})]
     jobs = read_cron_jobs(documents, "k8s-", "", told.append)
     assert told == ["only CronJobs are imported. Left out: 1 Deployment, 1 Service, 1 without a kind"]
-    assert [(job.name, job.place) for job in jobs] == [("k8s-report", "b, items[0]"), ("k8s-report-2", "b, items[2]")]
+    assert [(job.name, job.location) for job in jobs] == [
+        ("k8s-report", "b, items[0]"),
+        ("k8s-report-2", "b, items[2]"),
+    ]
 
 
 def test_every() -> None:
@@ -229,13 +232,13 @@ def test_rejects_unsupported_containers(container: dict[str, Any], message: str)
     ("text", "disabled"), [("yes", True), ("On", True), ("true", True), ("no", False), ("", False)]
 )
 def test_booleans_of_yaml_1_1(text: str, disabled: bool) -> None:
-    ((_, document),) = manifests(f"kind: CronJob\nspec:\n  suspend: {text}\n", "a.yml")
+    ((_, document),) = parse_manifests(f"kind: CronJob\nspec:\n  suspend: {text}\n", "a.yml")
     assert isinstance(document, dict)
     assert one(manifest(document["spec"])).document["disabled"] is disabled
 
 
 def test_numbers_and_texts_that_say_the_same() -> None:
-    ((_, document),) = manifests("args: [1.10, -p, 80, true, 0815]\nenv: [{name: A, value: 1.10}]", "a.yml")
+    ((_, document),) = parse_manifests("args: [1.10, -p, 80, true, 0815]\nenv: [{name: A, value: 1.10}]", "a.yml")
     assert isinstance(document, dict)
     made = manifest(
         {"startingDeadlineSeconds": "600"}, {"backoffLimit": "2"}, args=document["args"], env=document["env"]
@@ -272,11 +275,13 @@ def test_forbid_starts_a_missed_fire_when_the_run_ends(schedule: str, deadline: 
 )
 def test_rejects_files_that_are_no_manifests(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=re.escape(message)):
-        manifests(text, "a.yml")
+        parse_manifests(text, "a.yml")
 
 
 def test_templates_of_commands_are_no_templates_of_helm() -> None:
-    assert manifests("args: [ps, --format, '{{.Names}}']", "a.yml")[0][1] == {"args": ["ps", "--format", "{{.Names}}"]}
+    assert parse_manifests("args: [ps, --format, '{{.Names}}']", "a.yml")[0][1] == {
+        "args": ["ps", "--format", "{{.Names}}"]
+    }
 
 
 VALUES = st.recursive(
@@ -312,9 +317,9 @@ def load(jobs: dict[str, Any], *full_names: str, prefix: str = "") -> list[str]:
     documents = [("a.yml", manifest()) for _ in full_names]
     for (_, document), full_name in zip(documents, full_names, strict=True):
         document["metadata"]["namespace"], _, document["metadata"]["name"] = full_name.partition("/")
-    named = with_former_names(read_cron_jobs(documents, prefix, ""), jobs.values(), prefix)
+    named = keep_stored_names(read_cron_jobs(documents, prefix, ""), jobs.values(), prefix)
     for job in named:
-        jobs.setdefault(job.name, checked_job(job.document, now=0).document())
+        jobs.setdefault(job.name, validate_job(job.document, now=0).to_document())
     return [job.name for job in named]
 
 

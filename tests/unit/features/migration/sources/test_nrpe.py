@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+from dkronpy.features.migration.sources.nrpe import NrpeImportOptions, read_nrpe
 from tests.support.mentions import each_mentions
 from tests.support.migration.readings import command_of, kinds
 
@@ -34,10 +34,10 @@ def test_converts_checks(tmp_path: Path) -> None:
     (tmp_path / "nrpe.d" / "deep" / "a.cfg").write_text("command[check_users]=check_users\n")
     (tmp_path / "more.cfg").write_text("command[check_load]=later wins\n")
     (tmp_path / "nrpe.cfg").write_text(FILE.replace("include=more.cfg", "") + "include=more.cfg\n")
-    users, load, disk, arguments = read_nrpe(tmp_path / "nrpe.cfg", Options("@every 1m"))
+    users, load, disk, arguments = read_nrpe(tmp_path / "nrpe.cfg", NrpeImportOptions("@every 1m"))
     assert [users.name, load.name, disk.name] == ["check_users", "check_load", "check-disk--"]
     assert command_of(load).argv == ("/bin/sh", "-c", "/usr/bin/sudo later wins")
-    assert load.place == f"{tmp_path / 'more.cfg'}, line 1"
+    assert load.location == f"{tmp_path / 'more.cfg'}, line 1"
     assert disk.document["displayname"] == "Check Disk /"
     assert disk.document["schedule"] == "@every 1m"
     assert command_of(disk).timeout == 30 * SECOND
@@ -53,7 +53,7 @@ def test_the_file_of_debian(tmp_path: Path) -> None:
         "Command[a]=x\nallow_weird_multibyte=1\nnrpe_group=\ninclude=/no/such/nrpe_local.cfg\ninclude_dir=/no/such/nrpe.d/\n"
     )
     told: list[str] = []
-    (job,) = read_nrpe(tmp_path / "nrpe.cfg", Options("@every 5m", concurrency_group="checks"), told.append)
+    (job,) = read_nrpe(tmp_path / "nrpe.cfg", NrpeImportOptions("@every 5m", concurrency_group="checks"), told.append)
     config = command_of(job)
     assert (config.user, config.group) == ("nagios", "nagios")
     assert job.document["concurrency_groups"] == ["checks"]
@@ -72,9 +72,9 @@ def test_the_order_of_included_directories(tmp_path: Path) -> None:
         (tmp_path / "d" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "d" / name).write_text(f"command[x]=last\ncommand[{name}]=x\n")
     (tmp_path / "nrpe.cfg").write_text("include_dir=d\n")
-    jobs = read_nrpe(tmp_path / "nrpe.cfg", Options("@daily"))
+    jobs = read_nrpe(tmp_path / "nrpe.cfg", NrpeImportOptions("@daily"))
     assert [job.document["metadata"]["nrpe_command"] for job in jobs] == ["x", "a/z.cfg", "b.cfg", "c/a.cfg"]
-    assert jobs[0].place == f"{tmp_path}/d/c/a.cfg, line 1"
+    assert jobs[0].location == f"{tmp_path}/d/c/a.cfg, line 1"
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,9 @@ def test_the_order_of_included_directories(tmp_path: Path) -> None:
 )
 def test_dollar_signs(tmp_path: Path, command: str, line: str) -> None:
     (tmp_path / "nrpe.cfg").write_text(f"command[a]={command}\n")
-    assert read_nrpe(tmp_path / "nrpe.cfg", Options("@daily"))[0].document["executor_config"]["command"] == line
+    assert (
+        read_nrpe(tmp_path / "nrpe.cfg", NrpeImportOptions("@daily"))[0].document["executor_config"]["command"] == line
+    )
 
 
 @pytest.mark.parametrize(
@@ -101,7 +103,7 @@ def test_dollar_signs(tmp_path: Path, command: str, line: str) -> None:
 def test_rejects_invalid_checks(tmp_path: Path, text: str, message: str) -> None:
     (tmp_path / "nrpe.cfg").write_text(text)
     with pytest.raises(ValueError, match=re.escape(message)):
-        read_nrpe(tmp_path / "nrpe.cfg", Options("@every 1m"))
+        read_nrpe(tmp_path / "nrpe.cfg", NrpeImportOptions("@every 1m"))
 
 
 @settings(max_examples=50)
@@ -110,7 +112,7 @@ def test_any_text_is_read_or_rejected(tmp_path_factory: pytest.TempPathFactory, 
     path = tmp_path_factory.mktemp("nrpe") / "nrpe.cfg"
     path.write_text(text)
     try:
-        jobs = read_nrpe(path, Options("@every 1m"))
+        jobs = read_nrpe(path, NrpeImportOptions("@every 1m"))
     except ValueError:
         return
     for job in jobs:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, BinaryIO, Final
 import msgspec
 
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.migration.importer.dump import Dump, DumpError
+from dkronpy.features.migration.importer.dump import DkronDump, DumpError
 from dkronpy.features.migration.sources.dkron.data import raft
 from dkronpy.features.migration.sources.dkron.data.state import DkronState
 from dkronpy.util.files import bolt
@@ -37,13 +37,13 @@ _OTHER_SOURCE_HINT: Final = f"use the directory of another server, or start Dkro
 class DkronData:
     """What a Dkron server knew when it stopped."""
 
-    dump: Dump
+    dump: DkronDump
     term: int
     index: int
     """`term` and `index` identify the last Raft entry. The server with the highest pair has the newest data."""
     voters: tuple[str, ...]
     """The node names of the servers that vote."""
-    written: TimeNs
+    last_written: TimeNs
     """The time in the last log entry, or else the modification time of the file."""
 
 
@@ -114,7 +114,9 @@ def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]])
         raise DumpError(f"{damage}, and the log does not have all that was in it: {_OTHER_SOURCE_HINT}")
     if not complete:
         raise DumpError(f"{file}: entry {replay.index + 1} is missing, and no snapshot covers it: {_OTHER_SOURCE_HINT}")
-    return DkronData(replay.state.drain(replay.written), replay.term, replay.index, replay.voters, replay.written)
+    return DkronData(
+        replay.state.move_to_dump(replay.written), replay.term, replay.index, replay.voters, replay.written
+    )
 
 
 def _restore(snapshot: Path) -> _RaftReplay:
@@ -123,7 +125,7 @@ def _restore(snapshot: Path) -> _RaftReplay:
         with _open(snapshot / "meta.json") as file:
             meta = msgspec.json.decode(file.read(), type=raft.SnapshotMeta)
         with _open(snapshot / "state.bin") as file:
-            if not meta.describes(file):
+            if not meta.matches_checksum(file):
                 raise ValueError("state.bin does not have the checksum in meta.json")
             state = DkronState()
             for key, value in raft.snapshot_pairs(file):
@@ -146,9 +148,9 @@ def _apply_log(replay: _RaftReplay, log: bytes | mmap.mmap, modified: TimeNs) ->
         if entry.index != replay.index + 1:
             return False
         try:
-            if entry.type == raft.COMMAND:
+            if entry.type == raft.COMMAND_ENTRY:
                 replay.state.apply(entry.content, entry.time)
-            elif entry.type == raft.CONFIGURATION:
+            elif entry.type == raft.CONFIGURATION_ENTRY:
                 replay.voters = entry.servers().voters
         except (ValueError, msgspec.DecodeError) as error:
             raise ValueError(f"entry {entry.index} is damaged: {error}") from error

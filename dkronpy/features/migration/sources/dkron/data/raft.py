@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
 import msgspec
 
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.migration.sources.dkron.data.records import YEAR_ONE, fields
+from dkronpy.features.migration.sources.dkron.data.records import YEAR_ONE_SECONDS, protobuf_fields
 from dkronpy.util.files import bolt
 
 if TYPE_CHECKING:
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 # ---- The log: a BoltDB file with entries in MessagePack.
 
-COMMAND: Final = 0
-CONFIGURATION: Final = 5
+COMMAND_ENTRY: Final = 0
+CONFIGURATION_ENTRY: Final = 5
 """Only these two types of entries matter for an import."""
 _VOTER_SUFFRAGE: Final = 0
 _MSGPACK_NIL: Final = msgspec.Raw(b"\xc0")
@@ -60,7 +60,7 @@ class RaftEntry(msgspec.Struct, rename="pascal"):
         if len(packed) not in (15, 16):
             return 0
         seconds, nanos = _GO_TIME_FORMAT.unpack_from(packed)
-        time = (seconds + YEAR_ONE) * SECOND + nanos
+        time = (seconds + YEAR_ONE_SECONDS) * SECOND + nanos
         return time if 0 < time < 1 << 63 else 0
 
     def servers(self) -> RaftServers:
@@ -75,7 +75,7 @@ def _unpack_bytes(raw: msgspec.Raw) -> bytes:
 
 def log_entries(data: bytes | mmap, after: TimeNs) -> Iterator[RaftEntry]:
     """Yield the entries after an index, in order. Raises ValueError."""
-    for path, value in bolt.entries(data):
+    for path, value in bolt.read_bolt_entries(data):
         if path[0] == b"logs" and (index := int.from_bytes(path[-1])) > after:
             try:
                 yield msgspec.msgpack.decode(value, type=RaftEntry)
@@ -97,7 +97,7 @@ class SnapshotMeta(msgspec.Struct, rename="pascal"):
     configuration: RaftServers
     crc: str = msgspec.field(name="CRC")
 
-    def describes(self, state: BinaryIO) -> bool:
+    def matches_checksum(self, state: BinaryIO) -> bool:
         """Whether the file has this checksum. It is the CRC-64 of xz, which Python only offers as a part of that
         format. A loop in Python would take minutes, so present the file as an uncompressed xz stream."""
         import lzma  # some builds of Python lack it, and they must still be able to start an agent
@@ -145,8 +145,8 @@ def _badger_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
     newest first, and a deleted key has no value."""
     last = None
     while head := state.read(8):
-        for _, pair in fields(_read_exactly(state, int.from_bytes(head, "little"))):
-            parts = dict(fields(pair)) if isinstance(pair, bytes) else {}
+        for _, pair in protobuf_fields(_read_exactly(state, int.from_bytes(head, "little"))):
+            parts = dict(protobuf_fields(pair)) if isinstance(pair, bytes) else {}
             key, value = parts.get(1), parts.get(2)
             if key != last and isinstance(key, bytes) and isinstance(value, bytes) and value:
                 yield key, value

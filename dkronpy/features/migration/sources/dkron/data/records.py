@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import msgspec
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ _VARINT_TYPE, _LENGTH_DELIMITED_TYPE = 0, 2
 _FIXED_TYPE_BYTES: Final = {1: 8, 5: 4}
 
 
-def fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
+def protobuf_fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
     """Yield the numbers and values of a message's fields. Raises ValueError."""
     offset = 0
     while offset < len(message):
@@ -55,9 +55,9 @@ def _read_varint(message: bytes, offset: int) -> tuple[int, int]:
     raise ValueError("a number is cut off")
 
 
-def field(message: bytes, number: int) -> bytes:
+def protobuf_field(message: bytes, number: int) -> bytes:
     """Return a field that holds a text or another message; empty if it is missing. Raises ValueError."""
-    value = dict(fields(message)).get(number, b"")
+    value = dict(protobuf_fields(message)).get(number, b"")
     if isinstance(value, int):
         raise ValueError(f"field {number} is a number")
     return value
@@ -71,7 +71,7 @@ def _message_reader(names: Mapping[int, tuple[str, _FieldReader]]) -> _FieldRead
 
     def read(message: bytes) -> Json:
         record: Json = {}
-        for number, value in fields(message):
+        for number, value in protobuf_fields(message):
             if number in names:
                 name, reader = names[number]
                 part = reader(value)
@@ -92,7 +92,7 @@ def _read_text(value: bytes) -> str:
 
 
 def _map_reader(reader: _FieldReader) -> _FieldReader:
-    return lambda item: {_read_text(field(item, 1)): reader(field(item, 2))}
+    return lambda item: {_read_text(protobuf_field(item, 1)): reader(protobuf_field(item, 2))}
 
 
 _TEXT_MAP_READER: Final = _map_reader(_read_text)
@@ -142,13 +142,13 @@ _EXECUTION_READER: Final = _message_reader(
 
 # ---- The records.
 
-YEAR_ONE: Final = -62_135_596_800
+YEAR_ONE_SECONDS: Final = -62_135_596_800
 """Go's zero time, which means "never", in seconds since the epoch."""
 _YEAR_10000_SECONDS: Final = 253_402_300_800
 
 
-class GoTime(msgspec.Struct, frozen=True, order=True):
-    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE, lt=_YEAR_10000_SECONDS)] = 0
+class ProtobufTime(msgspec.Struct, frozen=True, order=True):
+    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE_SECONDS, lt=_YEAR_10000_SECONDS)] = 0
     nanos: Annotated[int, msgspec.Meta(ge=0, lt=SECOND)] = 0
 
     @property
@@ -156,15 +156,15 @@ class GoTime(msgspec.Struct, frozen=True, order=True):
         return self.seconds * SECOND + self.nanos
 
 
-NEVER: Final = GoTime(YEAR_ONE)
+ZERO_TIME: Final = ProtobufTime(YEAR_ONE_SECONDS)
 
 
 class OptionalTime(msgspec.Struct, frozen=True, order=True):
     has_value: bool = False
-    time: GoTime = NEVER
+    time: ProtobufTime = ZERO_TIME
 
-    def shown(self) -> str | None:
-        return rfc3339(self.time.ns) if self.has_value else None
+    def to_json(self) -> str | None:
+        return format_rfc3339(self.time.ns) if self.has_value else None
 
 
 class DkronProcessor(msgspec.Struct):
@@ -193,31 +193,31 @@ class DkronJob(msgspec.Struct):
     executor: str = ""
     executor_config: dict[str, str] | None = None
     status: str = ""
-    next: GoTime = GoTime()
+    next: ProtobufTime = ProtobufTime()
     ephemeral: bool = False
     starts_at: OptionalTime | None = None
     """None if a Dkron before 4.0.9 wrote the job."""
     expires_at: OptionalTime = OptionalTime()
 
-    def shown(self) -> Json:
+    def to_json(self) -> Json:
         """Return the job as the API of Dkron 4 shows it."""
         return {
             "id": self.name,
             **msgspec.structs.asdict(self),
-            "last_success": self.last_success.shown(),
-            "last_error": self.last_error.shown(),
+            "last_success": self.last_success.to_json(),
+            "last_error": self.last_error.to_json(),
             "dependent_jobs": self.dependent_jobs or None,
             "processors": {name: processor.config for name, processor in self.processors.items()},
-            "next": rfc3339(self.next.ns),
-            "starts_at": self.starts_at.shown() if self.starts_at else None,
-            "expires_at": self.expires_at.shown(),
+            "next": format_rfc3339(self.next.ns),
+            "starts_at": self.starts_at.to_json() if self.starts_at else None,
+            "expires_at": self.expires_at.to_json(),
         }
 
 
 class DkronExecution(msgspec.Struct):
     job_name: str = ""
-    started_at: GoTime = NEVER
-    finished_at: GoTime = NEVER
+    started_at: ProtobufTime = ZERO_TIME
+    finished_at: ProtobufTime = ZERO_TIME
     success: bool = False
     output: bytes = b""
     node_name: str = ""
@@ -228,13 +228,13 @@ class DkronExecution(msgspec.Struct):
     def key(self) -> str:
         return f"{self.started_at.ns}-{self.node_name}"
 
-    def shown(self) -> Json:
+    def to_json(self) -> Json:
         """Return the execution as the API of Dkron 4 shows it."""
         return {
             "id": self.key,
             **msgspec.structs.asdict(self),
-            "started_at": rfc3339(self.started_at.ns),
-            "finished_at": rfc3339(self.finished_at.ns),
+            "started_at": format_rfc3339(self.started_at.ns),
+            "finished_at": format_rfc3339(self.finished_at.ns),
             "output": _read_text(self.output),
         }
 
@@ -242,7 +242,7 @@ class DkronExecution(msgspec.Struct):
 _Record = TypeVar("_Record", DkronJob, DkronExecution)
 
 
-def decode(value: bytes, kind: type[_Record]) -> _Record:
+def decode_record(value: bytes, kind: type[_Record]) -> _Record:
     """Read a job or an execution from protobuf or JSON. Raises ValueError."""
     try:
         if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have

@@ -8,20 +8,20 @@ from enum import IntEnum
 from typing import Final
 
 from dkronpy.core.values.units import SECOND, TimeNs
-from dkronpy.features.migration.importer.dump import Dialect, Dump, Json
+from dkronpy.features.migration.importer.dump import DkronDialect, DkronDump, Json
 from dkronpy.features.migration.sources.dkron.data.records import (
-    NEVER,
+    ZERO_TIME,
     DkronExecution,
     DkronJob,
-    GoTime,
     OptionalTime,
-    decode,
-    field,
+    ProtobufTime,
+    decode_record,
+    protobuf_field,
 )
 from dkronpy.features.migration.sources.dkron.importer import run_status
-from dkronpy.features.migration.sources.dkron.schedules import fires
+from dkronpy.features.migration.sources.dkron.schedules import dkron_fires
 
-MAX_EXECUTIONS: Final = 100
+MAX_EXECUTIONS_PER_JOB: Final = 100
 
 
 class DkronCommand(IntEnum):
@@ -49,11 +49,11 @@ class DkronState:
     def load(self, key: bytes, value: bytes) -> None:
         """Add a snapshot's record if it is a job or an execution. Raises ValueError."""
         if key.startswith((b"jobs:", b"jobs/")):
-            job = decode(value, DkronJob)
+            job = decode_record(value, DkronJob)
             self._jobs[job.name] = job
             self._is_version_2_0 = key.startswith(b"jobs/")
         elif key.startswith((b"executions:", b"executions/")):
-            self._store(decode(value, DkronExecution))
+            self._store(decode_record(value, DkronExecution))
 
     def apply(self, command: bytes, time: TimeNs) -> None:
         """Apply a command that was written at `time` (0 if unknown). Unknown commands are ignored, as Dkron ignores
@@ -63,30 +63,30 @@ class DkronState:
         message = command[1:]
         match command[0]:
             case DkronCommand.SET_JOB:
-                self._set_job(decode(message, DkronJob), time)
+                self._set_job(decode_record(message, DkronJob), time)
             case DkronCommand.DELETE_JOB:
-                self._delete_job(field(message, 1).decode())
+                self._delete_job(protobuf_field(message, 1).decode())
             case DkronCommand.SET_EXECUTION:
-                self._set_execution(decode(message, DkronExecution))
+                self._set_execution(decode_record(message, DkronExecution))
             case DkronCommand.DELETE_EXECUTIONS:
-                self._clear(field(message, 1).decode())
+                self._clear(protobuf_field(message, 1).decode())
             case DkronCommand.EXECUTION_DONE:
-                self._finish(decode(field(message, 1), DkronExecution))
+                self._finish(decode_record(protobuf_field(message, 1), DkronExecution))
             case _:
                 pass
 
-    def drain(self, written: TimeNs) -> Dump:
+    def move_to_dump(self, written: TimeNs) -> DkronDump:
         """Return the jobs and executions, and forget the latter, so that no output is in memory twice. `written` is
         when Dkron last wrote."""
         jobs: list[Json] = []
         executions: dict[str, tuple[Json, ...]] = {}
         for name, job in sorted(self._jobs.items()):
-            if job.next == NEVER:
+            if job.next == ZERO_TIME:
                 job.next = _first_fire(job, self._scheduled_at.get(name) or written)
-            jobs.append(job.shown())
+            jobs.append(job.to_json())
             by_key = self._executions.pop(name, {})
-            executions[name] = tuple(by_key.pop(key).shown() for key in sorted(by_key, reverse=True))
-        return Dump(tuple(jobs), executions)
+            executions[name] = tuple(by_key.pop(key).to_json() for key in sorted(by_key, reverse=True))
+        return DkronDump(tuple(jobs), executions)
 
     # ---- Jobs.
 
@@ -105,7 +105,7 @@ class DkronState:
         if job.schedule == old.schedule:
             job.next = max(job.next, old.next)
         else:
-            job.next, self._scheduled_at[job.name] = NEVER, time
+            job.next, self._scheduled_at[job.name] = ZERO_TIME, time
         self._jobs[job.name] = job
         if job.parent_job != old.parent_job:
             self._leave_parent(old)
@@ -146,7 +146,7 @@ class DkronState:
     def _set_execution(self, execution: DkronExecution) -> None:
         self._store(execution)
         by_key = self._executions[execution.job_name]
-        while len(by_key) > MAX_EXECUTIONS:
+        while len(by_key) > MAX_EXECUTIONS_PER_JOB:
             del by_key[min(by_key.values(), key=lambda other: other.started_at).key]
 
     def _finish(self, execution: DkronExecution) -> None:
@@ -166,12 +166,12 @@ class DkronState:
         job.status = run_status({other.success for other in by_key.values() if other.group == execution.group})
 
 
-def _first_fire(job: DkronJob, after: TimeNs) -> GoTime:
+def _first_fire(job: DkronJob, after: TimeNs) -> ProtobufTime:
     """Compute the `next` time of a job that has not run since it got its schedule. The log doesn't have that time."""
     if job.starts_at and job.starts_at.has_value and job.starts_at.time.ns > after:
         return job.starts_at.time
     try:
-        times = fires(job.schedule, job.timezone, Dialect.V4, job=job.name, after=after, count=1)
+        times = dkron_fires(job.schedule, job.timezone, DkronDialect.V4, job=job.name, after=after, count=1)
     except ValueError:  # the job has a parent instead, or an invalid schedule that the import reports
-        return NEVER
-    return GoTime(*divmod(times[0], SECOND)) if times else NEVER
+        return ZERO_TIME
+    return ProtobufTime(*divmod(times[0], SECOND)) if times else ZERO_TIME

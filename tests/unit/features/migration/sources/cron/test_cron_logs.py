@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.move import Observation
+from dkronpy.features.migration.model.migration import Observation
 from dkronpy.features.migration.sources.cron import logs
 from tests.support.mentions import Mentions
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
@@ -37,11 +37,11 @@ def log(*lines: str) -> str:
 
 def starts(seen: Observation) -> list[str]:
     assert not seen.problem
-    return [rfc3339(run.started)[11:19] for run in seen.runs]
+    return [format_rfc3339(run.started)[11:19] for run in seen.runs]
 
 
 def read(machine: CronMachine, text: str, crontab: str = HOURLY, zone: str = "Europe/Berlin") -> list[Observation]:
-    return machine.driver.read(text.encode(), subjects_of(crontab, 0), zone)
+    return machine.driver.read_log(text.encode(), subjects_of(crontab, 0), zone)
 
 
 # ---- Forms of lines.
@@ -156,7 +156,7 @@ def test_lines_with_the_same_command_get_their_own_runs(machine: CronMachine) ->
 def test_equal_lines_get_one_run_each_and_a_taken_one_none(machine: CronMachine) -> None:
     first, second = machine.imported("*/30 * * * * root a\n" * 2)
     machine.now = at("11:45:20")
-    machine.driver.switch([first], active=False)
+    machine.driver.cut_over([first], active=False)
     machine.now = at("12:00:20")
     machine.write("/var/log/syslog", log("10:00:00 b", "11:30:01 a", "11:30:01 a", "12:00:01 a"))
     assert [*map(starts, machine.driver.observe([first, second]))] == [["11:30:01"], ["11:30:01", "12:00:01"]]

@@ -16,21 +16,21 @@ from hypothesis import strategies as st
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.sources.cron.files import has_users
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.sources.cron.files import has_user_column
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
 
 
-def read(text: str, *, system: bool = False, user: str = "") -> list[Mapped]:
+def read(text: str, *, system: bool = False, user: str = "") -> list[ImportedJob]:
     return read_crontabs([Crontab("crontab", text, system, user)])
 
 
-def one(text: str, *, system: bool = False, user: str = "") -> Mapped:
+def one(text: str, *, system: bool = False, user: str = "") -> ImportedJob:
     (job,) = read(f"{text}\n", system=system, user=user)
     assert not job.problem
     return job
@@ -48,7 +48,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin
 
 def test_reads_debians_crontab() -> None:
     hourly, daily = read(SYSTEM, system=True)
-    assert (hourly.name, hourly.place, hourly.schedule) == ("run-parts-cron-hourly", "crontab, line 5", "17 * * * *")
+    assert (hourly.name, hourly.location, hourly.schedule) == ("run-parts-cron-hourly", "crontab, line 5", "17 * * * *")
     config = command_of(daily)
     assert config.argv[:2] == ("/bin/sh", "-c")
     assert config.argv[2] == (
@@ -63,7 +63,7 @@ def test_reads_debians_crontab() -> None:
     assert daily.source_fires(NOW, 3) == fires_here(with_zone(daily, local_zone()), NOW, 3)
 
 
-def with_zone(job: Mapped, zone: str) -> Mapped:
+def with_zone(job: ImportedJob, zone: str) -> ImportedJob:
     return replace(job, document={**job.document, "timezone": zone})
 
 
@@ -305,5 +305,5 @@ def test_any_text_is_read_or_rejected(text: str, system: bool) -> None:
     for job in read_crontabs([crontab]):
         assert job.problem.startswith("crontab, line ") if job.problem else job.document["schedule"]
     with suppress(ValueError):
-        has_users(text)
-    recorded(crontab, "", "dkron record")
+        has_user_column(text)
+    wrap_crontab(crontab, "", "dkron record")

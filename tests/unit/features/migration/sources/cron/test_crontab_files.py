@@ -6,13 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.cron import files
-from dkronpy.features.migration.sources.cron.files import Given, crontab_of, find_crontabs, has_users, own_name
+from dkronpy.features.migration.sources.cron.files import (
+    CrontabOptions,
+    build_crontab,
+    current_user_name,
+    find_crontabs,
+    has_user_column,
+)
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.lines import taken_mark
-from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
-from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.features.migration.sources.cron.lines import format_cutover_mark
+from dkronpy.features.migration.sources.cron.matching import CrontabImportScope, match_jobs
+from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 from dkronpy.util.files.text import read_text
 
 
@@ -35,7 +41,7 @@ from dkronpy.util.files.text import read_text
     ],
 )
 def test_lines_may_name_users(lines: list[str], users: bool) -> None:
-    assert has_users("\n".join(lines)) is users
+    assert has_user_column("\n".join(lines)) is users
 
 
 @pytest.mark.parametrize(
@@ -48,7 +54,7 @@ def test_lines_may_name_users(lines: list[str], users: bool) -> None:
 )
 def test_lines_that_can_be_read_both_ways(lines: list[str]) -> None:
     with pytest.raises(ValueError, match=r"line 1 .*user.*program"):
-        has_users("\n".join(lines))
+        has_user_column("\n".join(lines))
 
 
 LINE = "17 * * * * root /opt/a.sh\n"
@@ -57,24 +63,24 @@ LINE = "17 * * * * root /opt/a.sh\n"
 @pytest.mark.parametrize(
     ("file", "given", "expected"),
     [
-        ("/etc/crontab", Given(), (True, "")),
-        ("/etc/cron.d/a", Given(), (True, "")),
-        ("/etc/crontabs/alice", Given(), (False, "alice")),
-        ("/var/spool/cron/crontabs/alice", Given(user="bob"), (False, "bob")),
-        ("/srv/tab", Given(), (True, "")),
-        ("/srv/tab", Given(system=False), (False, "")),
-        ("/srv/tab", Given(user="alice"), (False, "alice")),
-        ("-", Given(), (True, "")),
+        ("/etc/crontab", CrontabOptions(), (True, "")),
+        ("/etc/cron.d/a", CrontabOptions(), (True, "")),
+        ("/etc/crontabs/alice", CrontabOptions(), (False, "alice")),
+        ("/var/spool/cron/crontabs/alice", CrontabOptions(user="bob"), (False, "bob")),
+        ("/srv/tab", CrontabOptions(), (True, "")),
+        ("/srv/tab", CrontabOptions(system=False), (False, "")),
+        ("/srv/tab", CrontabOptions(user="alice"), (False, "alice")),
+        ("-", CrontabOptions(), (True, "")),
     ],
 )
-def test_owners(file: str, given: Given, expected: tuple[bool, str]) -> None:
-    crontab = crontab_of(file, LINE, given, lambda _: None)
+def test_owners(file: str, given: CrontabOptions, expected: tuple[bool, str]) -> None:
+    crontab = build_crontab(file, LINE, given, lambda _: None)
     assert (crontab.system, crontab.user) == expected
 
 
 def found(name: Path) -> tuple[list[Crontab], str]:
     notes: list[str] = []
-    crontabs = list(find_crontabs([str(name)], Given(), lambda file: read_text(Path(file)), notes.append))
+    crontabs = list(find_crontabs([str(name)], CrontabOptions(), lambda file: read_text(Path(file)), notes.append))
     return crontabs, "\n".join(notes)
 
 
@@ -104,25 +110,25 @@ def test_scripts_are_no_crontabs(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("file", "given", "line", "place", "user"),
     [
-        ("-", Given(user="anna"), "0 1 * * *  a %b", "", "anna"),
-        ("-", Given(), "0 1 * * * a %b", "", own_name()),
-        ("/var/spool/cron/crontabs/anna", Given(), "0 1 * * * a %b", "", "anna"),
-        ("/etc/x/../cron.d/app", Given(), "0  1 * * * anna:staff a %b", "/etc/cron.d/app", "anna"),
+        ("-", CrontabOptions(user="anna"), "0 1 * * *  a %b", "", "anna"),
+        ("-", CrontabOptions(), "0 1 * * * a %b", "", current_user_name()),
+        ("/var/spool/cron/crontabs/anna", CrontabOptions(), "0 1 * * * a %b", "", "anna"),
+        ("/etc/x/../cron.d/app", CrontabOptions(), "0  1 * * * anna:staff a %b", "/etc/cron.d/app", "anna"),
     ],
 )
-def test_a_job_knows_where_cron_has_it(file: str, given: Given, line: str, place: str, user: str) -> None:
-    job, reboot = read_crontabs([crontab_of(file, f"{line}\n@reboot anna a\n", given, pytest.fail)])
+def test_a_job_knows_where_cron_has_it(file: str, given: CrontabOptions, line: str, place: str, user: str) -> None:
+    job, reboot = read_crontabs([build_crontab(file, f"{line}\n@reboot anna a\n", given, pytest.fail)])
     assert job.counterpart == Counterpart(OldScheduler.CRON, "a %b", place, user, "0 1 * * *")
     assert reboot.counterpart is None
 
 
 def test_a_line_that_was_taken_stays_its_job() -> None:
     text = "0 1 * * * a 1\n0 2 * * * a 2\n"
-    taken = Crontab("tab", text.replace("0 2", f"{taken_mark('a-2', 10**18)}0 2"))
+    taken = Crontab("tab", text.replace("0 2", f"{format_cutover_mark('a-2', 10**18)}0 2"))
     before, after = read_crontabs([Crontab("tab", text)]), read_crontabs([taken])
-    named, gone = match_jobs(after, [job.document for job in before], Origin(["tab"], {}))
+    named, gone = match_jobs(after, [job.document for job in before], CrontabImportScope(["tab"], {}))
     assert ([(job.document, job.counterpart) for job in named], gone) == (
         [(job.document, job.counterpart) for job in before],
         [],
     )
-    assert recorded(taken, "", "dkron record").text.split("\n")[1] == taken.text.split("\n")[1]
+    assert wrap_crontab(taken, "", "dkron record").text.split("\n")[1] == taken.text.split("\n")[1]

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.kinds import difference, machine_cron
+from dkronpy.features.migration.sources.cron.kinds import describe_ambiguous_line, detect_installed_cron
 from dkronpy.features.migration.sources.cron.times import cron_fires
 from tests.support.migration.readings import command_of, fires_here
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
 
 
-def busybox(text: str) -> Mapped:
+def busybox(text: str) -> ImportedJob:
     (job,) = read_crontabs([Crontab("tab", text, cron=CronKind.BUSYBOX)])
     return job
 
@@ -72,7 +72,7 @@ def test_most_variables_are_ignored_and_runs_do_not_overlap() -> None:
 
 @pytest.mark.parametrize("line", ["0 0 * * * a %b", "0 0 * * * a \\", "0 0 */2 * * a", "0 22-2 * * * a"])
 def test_the_kind_matters(line: str) -> None:
-    assert difference(f"A=1\n{line}\n").startswith("line 2: BusyBox's crond")
+    assert describe_ambiguous_line(f"A=1\n{line}\n").startswith("line 2: BusyBox's crond")
 
 
 @pytest.mark.parametrize(
@@ -80,15 +80,15 @@ def test_the_kind_matters(line: str) -> None:
     [r"0 0 * * * a \%b", "0 0 * * * a # 5%", "*/5 */2 */1 * 1-5 a", "0 0 * * 7 a", "5/15 * * * * a", "@reboot a"],
 )
 def test_the_kind_does_not_matter(line: str) -> None:
-    assert difference(f"A=1\n{line}\n") == ""
+    assert describe_ambiguous_line(f"A=1\n{line}\n") == ""
 
 
 def test_a_machine_is_known_by_its_crond(tmp_path: Path) -> None:
-    assert machine_cron(tmp_path) is None
+    assert detect_installed_cron(tmp_path) is None
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin/busybox").touch()
     os.link(tmp_path / "bin/busybox", tmp_path / "bin/crond")
-    assert machine_cron(tmp_path) is CronKind.BUSYBOX
+    assert detect_installed_cron(tmp_path) is CronKind.BUSYBOX
     (tmp_path / "sbin").mkdir()
     (tmp_path / "sbin/crond").touch()
-    assert machine_cron(tmp_path) is CronKind.VIXIE
+    assert detect_installed_cron(tmp_path) is CronKind.VIXIE

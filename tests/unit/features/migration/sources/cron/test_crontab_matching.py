@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import checked_job
-from dkronpy.features.migration.importer.mapped import targeted
-from dkronpy.features.migration.model.move import CronKind
+from dkronpy.api.jobs.validation import validate_job
+from dkronpy.features.migration.importer.imported_job import with_target_tags
+from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
+from dkronpy.features.migration.sources.cron.matching import CrontabImportScope, match_jobs
 
 Jobs = dict[str, Any]
 TAGS = {"node": "db1"}
@@ -21,11 +21,11 @@ def load(
 ) -> tuple[dict[str, str], list[str]]:
     """Import a crontab into `jobs`. Return each line's command and the name of its job, and the names of the jobs that
     the crontab no longer has."""
-    found = [targeted(job, tags) for job in read_crontabs([Crontab(name, text, user=user)], prefix)]
-    named, gone = match_jobs(found, jobs.values(), Origin([name], tags, prefix))
+    found = [with_target_tags(job, tags) for job in read_crontabs([Crontab(name, text, user=user)], prefix)]
+    named, gone = match_jobs(found, jobs.values(), CrontabImportScope([name], tags, prefix))
     for job in named:
         if not job.problem:
-            jobs.setdefault(job.name, checked_job(job.document, now=0).document())
+            jobs.setdefault(job.name, validate_job(job.document, now=0).to_document())
     commands = (job.document["metadata"]["imported_command"] if job.document else job.problem for job in named)
     return dict(zip(commands, (job.name for job in named), strict=True)), [job.name for job in gone]
 
@@ -66,7 +66,7 @@ def test_a_chosen_name_renames_no_job() -> None:
     jobs: Jobs = {}
     load(jobs, "0~59 2 * * * x\n")
     text = "# dkronpy name: nightly\n0~59 2 * * * x\n"
-    (job,), _ = match_jobs(read_crontabs([Crontab("tab", text)]), jobs.values(), Origin(["tab"], {}))
+    (job,), _ = match_jobs(read_crontabs([Crontab("tab", text)]), jobs.values(), CrontabImportScope(["tab"], {}))
     assert job.name == job.document["name"] == "x"  # which decides the minute
     assert "it is not called nightly" in job.changes[-1].text
 
@@ -83,7 +83,9 @@ def test_a_line_that_was_cut_keeps_its_job() -> None:
     load(jobs, text)
     jobs = as_before(jobs, "x", "x-2")
     again = read_crontabs([Crontab("tab", f"# moved\n\n{text}", cron=CronKind.BUSYBOX)])
-    named, gone = match_jobs([targeted(job, TAGS) for job in again], jobs.values(), Origin(["tab"], TAGS))
+    named, gone = match_jobs(
+        [with_target_tags(job, TAGS) for job in again], jobs.values(), CrontabImportScope(["tab"], TAGS)
+    )
     assert ([job.name for job in named], gone) == (["x", "x-2"], [])
 
 
@@ -117,13 +119,15 @@ def test_equal_commands_are_told_apart_by_their_times() -> None:
     text = tab("x", hour=1) + tab("x", hour=2)
     load(jobs, text)
     found = read_crontabs([Crontab("tab", tab("x", hour=2))])
-    (job,), gone = match_jobs([targeted(job, TAGS) for job in found], jobs.values(), Origin(["tab"], TAGS))
+    (job,), gone = match_jobs(
+        [with_target_tags(job, TAGS) for job in found], jobs.values(), CrontabImportScope(["tab"], TAGS)
+    )
     assert (job.name, [other.name for other in gone]) == ("x-2", ["x"])
 
 
 def test_other_crontabs_are_left_alone() -> None:
-    jobs: Jobs = {"x": checked_job({"name": "x", "schedule": "@daily", "executor": "http", "executor_config": {
-        "method": "GET", "url": "http://a/"}}, now=0).document()}  # fmt: skip
+    jobs: Jobs = {"x": validate_job({"name": "x", "schedule": "@daily", "executor": "http", "executor_config": {
+        "method": "GET", "url": "http://a/"}}, now=0).to_document()}  # fmt: skip
     load(jobs, tab("y a"), name="other")
     load(jobs, tab("y b"), tags={"node": "db2"})
     assert load(jobs, tab("x", "y c")) == ({"x": "x", "y c": "y-3"}, [])

@@ -11,13 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 
 PROGRAM = "/usr/bin/dkron record"
 
 
 def wrap(text: str, *, system: bool = False) -> str:
-    found = recorded(Crontab("crontab", text, system), "", PROGRAM)
+    found = wrap_crontab(Crontab("crontab", text, system), "", PROGRAM)
     assert not found.notes
     return found.text
 
@@ -62,7 +62,7 @@ def test_names_are_those_of_an_import() -> None:
     "program", [PROGRAM, "'/a b/dkron' record", "/usr/bin/python3 -m dkronpy record --api http://a"]
 )
 def test_an_import_takes_the_command_without_dkron_record(program: str) -> None:
-    text = recorded(Crontab("crontab", "0 1 * * * /opt/a.sh >/dev/null\n0 2 * * * b; c\n"), "db1-", program).text
+    text = wrap_crontab(Crontab("crontab", "0 1 * * * /opt/a.sh >/dev/null\n0 2 * * * b; c\n"), "db1-", program).text
     jobs = read_crontabs([Crontab("crontab", text)], "db1-")
     assert [(job.name, job.document["executor_config"]["command"]) for job in jobs] == [
         ("db1-a", "/opt/a.sh >/dev/null"),
@@ -94,7 +94,7 @@ def test_times_that_only_cron_knows_are_no_schedule(fields: str) -> None:
     ],
 )
 def test_what_cannot_be_wrapped_stays(line: str, reason: str) -> None:
-    found = recorded(Crontab("crontab", line), "", PROGRAM)
+    found = wrap_crontab(Crontab("crontab", line), "", PROGRAM)
     assert found.text == line
     (note,) = found.notes
     assert reason in note

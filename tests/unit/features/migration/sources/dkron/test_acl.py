@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.model.auth.roles import Access, Need, Role
-from dkronpy.core.values.fields import validated
-from dkronpy.features.migration.sources.dkron.acl_policies import CAPABILITIES, read_policies
-from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
+from dkronpy.core.model.auth.roles import Access, Permission, Role
+from dkronpy.core.values.fields import parse_document
+from dkronpy.features.migration.sources.dkron.acl_policies import KNOWN_CAPABILITIES, read_policies
+from dkronpy.features.migration.sources.dkron.acl_roles import convert_policy
 from tests.support.mentions import Mentions, each_mentions
 
-ALL = " ".join(CAPABILITIES)
+ALL = " ".join(KNOWN_CAPABILITIES)
 CLUSTER = {"/v1/members": "read", "/v1/leader": "read"}
 READING = CLUSTER | {
     "/v1/jobs": "list read",
@@ -31,7 +31,7 @@ def text(rules):
 
 def imported(rules, name="p"):
     (policy,) = read_policies(rules if isinstance(rules, str) else text(rules), "file", name)
-    return roles_for(policy)
+    return convert_policy(policy)
 
 
 def roles(rules):
@@ -162,21 +162,21 @@ PATHS = st.sampled_from(["/v1/jobs", "/v1/*", "/v1/**"]) | st.builds(
 )
 
 
-@given(st.dictionaries(PATHS, st.just(ALL) | st.sets(st.sampled_from(CAPABILITIES), min_size=1).map(" ".join)))
+@given(st.dictionaries(PATHS, st.just(ALL) | st.sets(st.sampled_from(KNOWN_CAPABILITIES), min_size=1).map(" ".join)))
 def test_roles_never_allow_more_than_their_policy(rules):
     def allowed(capability, path):
         return any(capability in rules[rule] and fits(rule.split("/"), path.split("/")) for rule in rules)
 
-    access = Access(tuple(validated(Role, role) for role in imported(CLUSTER | rules).roles))
+    access = Access(tuple(parse_document(Role, role) for role in imported(CLUSTER | rules).roles))
     for job in ("a", "b", "ab", "abb", "bb", "c"):
         path = f"/v1/jobs/{job}"
-        if access.allows(Need.VIEW, job):
+        if access.allows(Permission.VIEW, job):
             assert allowed("read", path) or allowed("read", "/v1/jobs") or allowed("list", "/v1/jobs")
             assert allowed("read", f"{path}/executions")
-        if access.allows(Need.RUN, job):
+        if access.allows(Permission.RUN, job):
             assert allowed("create", path) or allowed("create", f"{path}/run")
-        if access.allows(Need.EDIT, job):
+        if access.allows(Permission.EDIT, job):
             assert allowed("update", path) or allowed("create", "/v1/jobs")
             assert allowed("delete", path)
-    if access.allows(Need.EDIT_ALL):
+    if access.allows(Permission.EDIT_ALL):
         assert allowed("create", "/v1/acl/tokens")

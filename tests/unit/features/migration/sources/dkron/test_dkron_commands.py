@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.sources.dkron.data.state import DkronState
 from tests.support.migration.dkron_directory import (
@@ -26,7 +26,7 @@ def after(*commands: bytes) -> dict[str, dict[str, Any]]:
     state = DkronState()
     for command in commands:
         state.apply(command, WRITTEN)
-    dump = state.drain(WRITTEN)
+    dump = state.move_to_dump(WRITTEN)
     return {job["name"]: {**job, "executions": dump.executions[job["name"]]} for job in dump.jobs}
 
 
@@ -38,10 +38,10 @@ def test_the_status_counts_all_nodes_of_the_run() -> None:
 
 
 def test_an_edit_can_raise_counters_but_not_lower_them() -> None:
-    restored = {**A, "error_count": 7, "last_error": rfc3339(WRITTEN), "status": "failed"}
+    restored = {**A, "error_count": 7, "last_error": format_rfc3339(WRITTEN), "status": "failed"}
     job = after(set_job(A), *run("a", WRITTEN), set_job(restored), set_job(A))["a"]
     assert (job["status"], job["success_count"], job["error_count"]) == ("success", 1, 7)
-    assert (job["last_success"], job["last_error"]) == (rfc3339(WRITTEN + SECOND), rfc3339(WRITTEN))
+    assert (job["last_success"], job["last_error"]) == (format_rfc3339(WRITTEN + SECOND), format_rfc3339(WRITTEN))
 
 
 def test_a_result_counts_once_and_outlasts_a_late_start() -> None:
@@ -69,7 +69,7 @@ def test_ignores_unknown_fields_and_records() -> None:
     state = DkronState()
     state.load(b"stats:2026-03-01", b"anything")
     state.load(b"jobs:a", b'{"name": "a", "new": 1}')
-    assert [job["name"] for job in state.drain(WRITTEN).jobs] == ["a"]
+    assert [job["name"] for job in state.move_to_dump(WRITTEN).jobs] == ["a"]
 
 
 def test_a_job_that_is_created_again_starts_afresh() -> None:
@@ -82,7 +82,7 @@ def test_dkron_2_0_deletes_only_the_executions_of_the_job_itself() -> None:
         state.load(f"jobs/{name}".encode(), set_job({**A, "name": name})[1:])
     for command in (*run("ab", WRITTEN), delete_job("a")):
         state.apply(command, 0)
-    assert len(state.drain(WRITTEN).executions["ab"]) == 1
+    assert len(state.move_to_dump(WRITTEN).executions["ab"]) == 1
 
 
 def test_clearing_the_executions_resets_the_counters() -> None:

@@ -17,7 +17,7 @@ from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.importer.dump import DumpError
 from dkronpy.features.migration.sources.dkron.data.directory import is_data_dir, read_data_dir
-from dkronpy.features.migration.sources.dkron.importer import mapped
+from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from dkronpy.features.migration.sources.dkron.readers import read_boltdb, read_json
 from tests.support.migration.dkron_data import unpack_data_dir
 from tests.support.migration.dkron_directory import (
@@ -56,7 +56,9 @@ def test_has_what_the_api_showed(tmp_path: Path, version: str, stage: str) -> No
     data = read_data_dir(folder)
     for expected, read in zip(answers["jobs"], data.dump.jobs, strict=True):
         if (version, read["name"]) == ("2.2.2", "hourly"):  # its log does not say when the job was created
-            assert parse_rfc3339(expected.pop("next")) <= parse_rfc3339(read["next"]) <= data.written + 3600 * SECOND
+            assert (
+                parse_rfc3339(expected.pop("next")) <= parse_rfc3339(read["next"]) <= data.last_written + 3600 * SECOND
+            )
         assert {key: read[key] for key in expected} == expected
         listed = sorted(answers["executions"][read["name"]], key=lambda run: parse_rfc3339(run["started_at"]))
         for shown, execution in zip(reversed(listed), data.dump.executions[read["name"]], strict=True):
@@ -65,8 +67,8 @@ def test_has_what_the_api_showed(tmp_path: Path, version: str, stage: str) -> No
     assert len(data.dump.executions["busy"]) == 100
     assert (data.term, data.voters) == (2 if stage == "log" else 3, ("dkron1",))
     newest = max(parse_rfc3339(run["started_at"]) for runs in answers["executions"].values() for run in runs)
-    assert abs(data.written - newest) < 5 * SECOND
-    assert [job.problem for job in mapped(data.dump, now=data.written) if job.problem] == []
+    assert abs(data.last_written - newest) < 5 * SECOND
+    assert [job.problem for job in convert_dump(data.dump, now=data.last_written) if job.problem] == []
 
 
 def test_reads_the_snapshots_of_dkron_2_0(tmp_path: Path) -> None:
@@ -125,18 +127,18 @@ def test_any_damage_gives_data_or_an_error(tmp_path: Path, version: str) -> None
 
 def test_reports_the_last_entry_and_the_voters(tmp_path: Path) -> None:
     data = read_data_dir(write_data_dir(tmp_path, term=7, index=90, voters=["a", "b"], written=WRITTEN + 5))
-    assert (data.term, data.index, data.voters, data.written) == (7, 90, ("a", "b"), WRITTEN + 5)
+    assert (data.term, data.index, data.voters, data.last_written) == (7, 90, ("a", "b"), WRITTEN + 5)
     shutil.rmtree(tmp_path / "raft")
     write_snapshot(tmp_path, [], index=90, voters=["a", "b"])
     write_log(tmp_path, [configuration(91, ["b", "c"], ["d"]), entry(92, b"", kind=1, term=3, written=WRITTEN + 9)])
     data = read_data_dir(tmp_path)
-    assert (data.term, data.index, data.voters, data.written) == (3, 92, ("b", "c"), WRITTEN + 9)
+    assert (data.term, data.index, data.voters, data.last_written) == (3, 92, ("b", "c"), WRITTEN + 9)
 
 
 def test_a_server_that_never_joined_has_no_jobs(tmp_path: Path) -> None:
     file = write_log(tmp_path, [])
     data = read_data_dir(tmp_path)
-    assert (data.dump.jobs, data.index, data.voters, data.written) == ((), 0, (), file.stat().st_mtime_ns)
+    assert (data.dump.jobs, data.index, data.voters, data.last_written) == ((), 0, (), file.stat().st_mtime_ns)
 
 
 def test_takes_the_newest_finished_snapshot(tmp_path: Path) -> None:

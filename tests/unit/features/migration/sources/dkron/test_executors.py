@@ -7,10 +7,10 @@ import pytest
 
 from dkronpy.client import NotFound
 from dkronpy.core.options import executors
-from dkronpy.core.options.options import Description, Option
+from dkronpy.core.options.options import PluginDescription, PluginOption
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.importer.outlook import with_executors
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.importer.preview import check_executors
 from tests.support.mentions import Mentions
 
 
@@ -23,22 +23,22 @@ class Server:
     def executors(self):
         if not self._executors:
             raise NotFound(404, "no such route")
-        options = (Option("topic", required=True),)
+        options = (PluginOption("topic", required=True),)
         return [
-            {**msgspec.to_builtins(Description(name, options=options)), "nodes": nodes}
+            {**msgspec.to_builtins(PluginDescription(name, options=options)), "nodes": nodes}
             for name, nodes in self._executors.items()
         ]
 
 
-def taken(executor: str, server: Server) -> Mapped:
-    (job,) = with_executors(server, [Mapped("a", {"executor": executor}, "Dkron")])
+def taken(executor: str, server: Server) -> ImportedJob:
+    (job,) = check_executors(server, [ImportedJob("a", {"executor": executor}, "Dkron")])
     return job
 
 
 def test_an_executor_that_a_node_has():
     job = taken("mqtt", Server(mqtt=["node1"]))
     assert (job.problem, job.changes) == ("", ())
-    assert executors.check("mqtt", {}) == [("executor_config.topic", "is empty: write it")]
+    assert executors.check_executor_config("mqtt", {}) == [("executor_config.topic", "is empty: write it")]
 
 
 def test_an_executor_that_no_node_can_run_yet():

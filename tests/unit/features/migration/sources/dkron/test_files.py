@@ -30,7 +30,7 @@ def test_waits_while_dkron_writes_the_file(tmp_path: Path, monkeypatch: pytest.M
         assert len(read_boltdb(path, KEYSPACE).jobs) == 11
         release.join()
         fcntl.flock(dkron, fcntl.LOCK_EX)
-        monkeypatch.setattr(readers, "LOCK_WAIT", 0.1)
+        monkeypatch.setattr(readers, "LOCK_TIMEOUT_SECONDS", 0.1)
         with pytest.raises(DumpError, match="locked by another program"):
             read_boltdb(path, KEYSPACE)
 

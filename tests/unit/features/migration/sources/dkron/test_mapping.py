@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import checked_job
-from dkronpy.core.model.names import name_for
+from dkronpy.api.jobs.validation import validate_job
+from dkronpy.core.model.names import to_job_name
 from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.dump import Dump, DumpError, from_documents, from_pairs
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.sources.dkron.importer import mapped
+from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_documents, dump_from_pairs
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from tests.support.mentions import Mentions
 from tests.support.migration.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
 
@@ -68,17 +68,17 @@ def run(group: int, *, job: str = "job1", attempt: int = 1, success: bool = True
     return found | {"success": True} if success else found
 
 
-def take(*jobs: dict[str, Any], executions: dict[str, Any] | None = None) -> list[Mapped]:
-    return mapped(from_documents(list(jobs), executions), now=NOW)
+def take(*jobs: dict[str, Any], executions: dict[str, Any] | None = None) -> list[ImportedJob]:
+    return convert_dump(dump_from_documents(list(jobs), executions), now=NOW)
 
 
-def kinds(job: Mapped) -> list[ChangeKind]:
+def kinds(job: ImportedJob) -> list[ChangeKind]:
     assert not job.problem
     return [change.kind for change in job.changes]
 
 
 def test_converts_all_jobs_of_a_real_dkron_1() -> None:
-    found = {job.name: job for job in mapped(from_documents(V1), now=NOW)}
+    found = {job.name: job for job in convert_dump(dump_from_documents(V1), now=NOW)}
     assert found.keys() == {job["name"] for job in V1["jobs"]}
     assert not any(job.problem for job in found.values())
     assert {name: len(job.executions) for name, job in found.items()} == {
@@ -91,7 +91,9 @@ def test_converts_all_jobs_of_a_real_dkron_1() -> None:
 
 
 def test_converts_all_jobs_of_a_real_dkron_4() -> None:
-    found = mapped(from_documents(json.loads(V4_JOBS.read_text()), json.loads(V4_EXECUTIONS.read_text())), now=NOW)
+    found = convert_dump(
+        dump_from_documents(json.loads(V4_JOBS.read_text()), json.loads(V4_EXECUTIONS.read_text())), now=NOW
+    )
     assert len(found) == 9
     assert not any(job.problem for job in found)
     assert {job.name: kinds(job) for job in found if job.changes} == {
@@ -112,11 +114,11 @@ def test_converts_all_jobs_of_a_real_dkron_4() -> None:
     ],
 )
 def test_converts_names(original: str, name: str) -> None:
-    assert name_for(original) == name
+    assert to_job_name(original) == name
 
 
 def test_long_names_stay_unique() -> None:
-    one, other = name_for("x" * 80 + "1"), name_for("x" * 80 + "2")
+    one, other = to_job_name("x" * 80 + "1"), to_job_name("x" * 80 + "2")
     assert one != other
     assert len(one) == len(other) == 64
 
@@ -192,7 +194,7 @@ def test_whatever_dkron_4_stores_arrives(fields: dict[str, Any], written: dict[s
     (job,) = take(v4(**{"timezone": "UTC", "schedule": "0 0 0 * * *", **fields}))
     assert {field: job.document.get(field) for field in written} == written
     assert kinds(job) == [expected]
-    assert checked_job(job.document, now=0, restoring=True).name == "job1"
+    assert validate_job(job.document, now=0, restoring=True).name == "job1"
 
 
 def test_several_tag_counts() -> None:
@@ -298,11 +300,11 @@ def test_keys_of_a_store() -> None:
         ("dkron/jobs", b"\x01"),
         ("other/jobs/job2", b"{}"),
     ]
-    assert from_pairs(pairs, "dkron") == Dump((v1(),), {"job1": (run(1), run(2))})
+    assert dump_from_pairs(pairs, "dkron") == DkronDump((v1(),), {"job1": (run(1), run(2))})
     with pytest.raises(DumpError, match=r"no jobs.*'cron'"):
-        from_pairs(pairs, "cron")
+        dump_from_pairs(pairs, "cron")
     with pytest.raises(DumpError, match="dkron/jobs/job1: is not JSON"):
-        from_pairs([("dkron/jobs/job1", b"{")], "dkron")
+        dump_from_pairs([("dkron/jobs/job1", b"{")], "dkron")
 
 
 @pytest.mark.parametrize(
@@ -318,4 +320,4 @@ def test_keys_of_a_store() -> None:
 )
 def test_rejects_invalid_documents(documents: list[Any], message: str) -> None:
     with pytest.raises(DumpError, match=message):
-        from_documents(*documents)
+        dump_from_documents(*documents)

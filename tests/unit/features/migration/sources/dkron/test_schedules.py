@@ -6,19 +6,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.core.schedule import parse, upcoming
-from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.schedule import parse, upcoming_fires
+from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.dump import Dialect
-from dkronpy.features.migration.sources.dkron.schedules import fires, translated
+from dkronpy.features.migration.importer.dump import DkronDialect
+from dkronpy.features.migration.sources.dkron.schedules import dkron_fires, translate_schedule
 
-V1, V4 = Dialect.V1, Dialect.V4
+V1, V4 = DkronDialect.V1, DkronDialect.V4
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")
 
 
-def theirs(schedule: str, dialect: Dialect, timezone: str = "UTC", *, after: str = "", count: int = 3) -> list[str]:
+def theirs(
+    schedule: str, dialect: DkronDialect, timezone: str = "UTC", *, after: str = "", count: int = 3
+) -> list[str]:
     start = parse_rfc3339(after) if after else NOW
-    return [rfc3339(fire) for fire in fires(schedule, timezone, dialect, job="hashed", after=start, count=count)]
+    return [
+        format_rfc3339(fire)
+        for fire in dkron_fires(schedule, timezone, dialect, job="hashed", after=start, count=count)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -42,7 +47,7 @@ def theirs(schedule: str, dialect: Dialect, timezone: str = "UTC", *, after: str
         ("~ ~ 3 * * *", V4, ["2026-11-22T03:21:21Z", "2026-11-23T03:21:21Z"]),
     ],
 )
-def test_fires_match_dkron(schedule: str, dialect: Dialect, expected: list[str]) -> None:
+def test_fires_match_dkron(schedule: str, dialect: DkronDialect, expected: list[str]) -> None:
     assert theirs(schedule, dialect, count=2) == expected
 
 
@@ -58,7 +63,7 @@ def test_dkron_skips_missing_times_and_repeats_doubled_ones() -> None:
 
 def test_every_counts_from_the_next_fire_that_dkron_reported() -> None:
     told = parse_rfc3339("2026-11-21T02:13:03.7Z")
-    found = fires("@every 13s", "", V1, job="big", after=NOW, count=2, next_fire=told)
+    found = dkron_fires("@every 13s", "", V1, job="big", after=NOW, count=2, next_fire=told)
     assert [(fire - told + 700_000_000) % 13_000_000_000 for fire in found] == [0, 0]
     assert found[0] > NOW
     assert found[1] - found[0] == 13_000_000_000
@@ -69,7 +74,7 @@ def test_every_counts_from_the_next_fire_that_dkron_reported() -> None:
 )
 def test_schedules_that_dkron_rejects_are_reported(schedule: str) -> None:
     with pytest.raises(ValueError, match=r".+"):
-        fires(schedule, "UTC", V1, job="job1", after=NOW, count=1)
+        dkron_fires(schedule, "UTC", V1, job="job1", after=NOW, count=1)
 
 
 @pytest.mark.parametrize(
@@ -92,14 +97,14 @@ def test_schedules_that_dkron_rejects_are_reported(schedule: str) -> None:
         ("~ ~ 3 * * *", V4, "~ ~ 3 * * *", []),
     ],
 )
-def test_translates_schedules(schedule: str, dialect: Dialect, written: str, kinds: list[ChangeKind]) -> None:
-    text, changes = translated(schedule, "UTC", dialect, job="hashed", now=NOW)
+def test_translates_schedules(schedule: str, dialect: DkronDialect, written: str, kinds: list[ChangeKind]) -> None:
+    text, changes = translate_schedule(schedule, "UTC", dialect, job="hashed", now=NOW)
     assert (text, [change.kind for change in changes]) == (written, kinds)
     parse(text, "UTC")
 
 
 def test_uses_the_servers_time_zone_by_default() -> None:
-    _, changes = translated("0 0 3 * * *", "", V1, job="job1", now=NOW)
+    _, changes = translate_schedule("0 0 3 * * *", "", V1, job="job1", now=NOW)
     assert [change.kind for change in changes] == [ChangeKind.ZONE]
 
 
@@ -118,15 +123,15 @@ _DAYS = st.tuples(_field(1, 28), _field(1, 12), _field(0, 6))
 @given(
     clock=_CLOCK,
     days=_DAYS,
-    dialect=st.sampled_from(Dialect),
+    dialect=st.sampled_from(DkronDialect),
     start=st.integers(1_577_836_800, 1_893_456_000),
 )
 def test_translated_schedules_fire_at_the_same_times(
-    clock: tuple[str, ...], days: tuple[str, ...], dialect: Dialect, start: int
+    clock: tuple[str, ...], days: tuple[str, ...], dialect: DkronDialect, start: int
 ) -> None:
     """Compare in a zone without clock changes, where both behave alike."""
     after = start * 1_000_000_000
     schedule = " ".join((*clock, *days))
-    text, _ = translated(schedule, "UTC", dialect, job="job1", now=after)
-    expected = fires(schedule, "UTC", dialect, job="job1", after=after, count=3)
-    assert upcoming(parse(text, "UTC"), after, 3) == expected
+    text, _ = translate_schedule(schedule, "UTC", dialect, job="job1", now=after)
+    expected = dkron_fires(schedule, "UTC", dialect, job="job1", after=after, count=3)
+    assert upcoming_fires(parse(text, "UTC"), after, 3) == expected

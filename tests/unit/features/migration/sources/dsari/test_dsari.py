@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from dkronpy.features.migration.sources.dsari.importer import Found, read_dsari, stored_name
+from dkronpy.features.migration.sources.dsari.importer import DsariImport, find_stored_name, read_dsari
 from tests.support.mentions import Mentions
 
 
-def found(directory: Path, text: str, stored: list[dict[str, Any]] | None = None) -> Found:
+def found(directory: Path, text: str, stored: list[dict[str, Any]] | None = None) -> DsariImport:
     (directory / "dsari.yaml").write_text(text)
     return read_dsari(directory, {}, stored or [])
 
@@ -36,6 +36,6 @@ def test_says_if_dsari_may_have_run_a_weekly_job_on_another_day(tmp_path: Path) 
 def test_runs_go_to_the_job_that_had_their_name() -> None:
     originals = {"web-backup": "web.backup", "web-backup-2": "web-backup", "by-hand": "", "copy": "by-hand"}
     stored = {name: {"name": name, "hash_id": original} for name, original in originals.items()}
-    assert [stored_name(name, stored) for name in ("web-backup", "web.backup", "By Hand", "by-hand", "new one")] == [
-        *("web-backup-2", "web-backup", "by-hand", "by-hand", "new-one")
-    ]
+    assert [
+        find_stored_name(name, stored) for name in ("web-backup", "web.backup", "By Hand", "by-hand", "new one")
+    ] == [*("web-backup-2", "web-backup", "by-hand", "by-hand", "new-one")]

@@ -9,8 +9,8 @@ from unittest.mock import create_autospec
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.features.migration.sources.dsari.runs import Runs
-from dkronpy.features.migration.sources.dsari.transfer import losses
+from dkronpy.features.migration.sources.dsari.runs import DsariRunIndex
+from dkronpy.features.migration.sources.dsari.transfer import predict_losses
 from tests.support.mentions import each_mentions
 
 HERE = dict.fromkeys(("count", "age", "size", "failed_count", "failed_age", "output", "max_runs", "max_output"), None)
@@ -28,8 +28,8 @@ def lost(folder: Path, here: dict[str, Any], retention: dict[str, Any], *, newer
     client.retention.return_value = HERE | here
     client.executions.return_value = [{"node_name": "n", "attempt": 1}] * newer
     job = {"name": "a", "schedule": "@daily", "executor": "external", "retention": retention}
-    with Runs(rows) as runs:
-        return [text for _, text in losses(client, runs, {"a": job}, {"a"}, folder, 10 * DAY * 10**9)]
+    with DsariRunIndex(rows) as runs:
+        return [text for _, text in predict_losses(client, runs, {"a": job}, {"a"}, folder, 10 * DAY * 10**9)]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.features.migration.sources.dsari.importer import find_place
+from dkronpy.features.migration.sources.dsari.importer import find_data_location
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ from dkronpy.features.migration.sources.dsari.importer import find_place
     ],
 )
 def test_database(tmp_path: Path, config: dict[str, Any], url: str) -> None:
-    place = find_place(tmp_path, {"data_dir": str(tmp_path), "database": config}, None, "")
+    place = find_data_location(tmp_path, {"data_dir": str(tmp_path), "database": config}, None, "")
     assert place == (tmp_path, url.format(data=tmp_path))
 
 
@@ -45,9 +45,9 @@ def test_directories(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("home/var", "copy/var", "copy/etc", "elsewhere"):
         (tmp_path / name).mkdir(parents=True)
     monkeypatch.setenv("DSARI_HOME", str(tmp_path / "home"))
-    assert find_place(tmp_path / "copy/etc", {}, None, "").data_dir == tmp_path / "copy/var"
-    assert find_place(tmp_path / "elsewhere", {}, None, "").data_dir == tmp_path / "home/var"
-    assert find_place(tmp_path / "elsewhere", {"data_dir": "/x"}, tmp_path / "copy/var", "x.db") == (
+    assert find_data_location(tmp_path / "copy/etc", {}, None, "").data_dir == tmp_path / "copy/var"
+    assert find_data_location(tmp_path / "elsewhere", {}, None, "").data_dir == tmp_path / "home/var"
+    assert find_data_location(tmp_path / "elsewhere", {"data_dir": "/x"}, tmp_path / "copy/var", "x.db") == (
         tmp_path / "copy/var",
         "x.db",
     )
@@ -55,7 +55,7 @@ def test_directories(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_says_what_to_use_instead(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match=r"/nowhere does not exist here: use --data-dir"):
-        find_place(tmp_path, {"data_dir": "/nowhere"}, None, "")
+        find_data_location(tmp_path, {"data_dir": "/nowhere"}, None, "")
     database = {"type": "mysql", "connection": {"unix_socket": "/run/mysql"}}
     with pytest.raises(ValueError, match=r"connection\.unix_socket: is not supported: use --database mysql://"):
-        find_place(tmp_path, {"data_dir": str(tmp_path), "database": database}, None, "")
+        find_data_location(tmp_path, {"data_dir": str(tmp_path), "database": database}, None, "")

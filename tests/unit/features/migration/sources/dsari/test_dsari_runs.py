@@ -8,8 +8,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from dkronpy.core.values.times import rfc3339
-from dkronpy.features.migration.sources.dsari.runs import DsariRun, Runs
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.features.migration.sources.dsari.runs import DsariRun, DsariRunIndex
 
 BERLIN = ZoneInfo("Europe/Berlin")
 
@@ -26,12 +26,12 @@ def on_25_october(run: str, *times: str, trigger: str = "schedule") -> tuple[Any
 
 
 def read(*rows: tuple[Any, ...]) -> list[DsariRun]:
-    with Runs(rows) as runs:
-        return list(runs.of("a"))
+    with DsariRunIndex(rows) as runs:
+        return list(runs.for_job("a"))
 
 
 def utc(runs: list[DsariRun]) -> dict[str, list[str]]:
-    return {run.id: [rfc3339(time)[11:19] for time in (run.fire, run.started, run.finished)] for run in runs}
+    return {run.id: [format_rfc3339(time)[11:19] for time in (run.fire, run.started, run.finished)] for run in runs}
 
 
 def test_come_in_the_order_in_which_they_ended() -> None:

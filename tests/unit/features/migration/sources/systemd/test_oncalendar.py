@@ -13,8 +13,8 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.importer.mapped import Mapped
-from dkronpy.features.migration.sources.systemd.oncalendar import Calendar, CalendarError, parse_calendar
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.sources.systemd.oncalendar import OnCalendar, OnCalendarError, parse_on_calendar
 from tests.support.migration.readings import fires_here
 
 FIRES_BY_SYSTEMD = json.loads((Path(__file__).parent / "systemd_fires.json").read_text())
@@ -28,20 +28,20 @@ def formatted(times: list[int]) -> list[str]:
 
 @pytest.mark.parametrize("text", FIRES_BY_SYSTEMD)
 def test_fires_match_systemd(text: str) -> None:
-    assert formatted(parse_calendar(text).fires(BASE, 6, "UTC")) == FIRES_BY_SYSTEMD[text]
+    assert formatted(parse_on_calendar(text).fires(BASE, 6, "UTC")) == FIRES_BY_SYSTEMD[text]
 
 
-def here(calendar: Calendar, after: int, count: int) -> list[int]:
+def here(calendar: OnCalendar, after: int, count: int) -> list[int]:
     """Return the fires of the schedules made from an expression."""
     calendar = replace(calendar, zone=calendar.zone or "UTC")
-    entries = [{"schedule": text, "timezone": calendar.zone} for text in calendar.schedules(after)]
+    entries = [{"schedule": text, "timezone": calendar.zone} for text in calendar.to_schedules(after)]
     job = {"name": "job", "schedules": entries, "executor": "shell", "executor_config": {"command": "true"}}
-    return fires_here(Mapped("job", job, "systemd"), after, count)
+    return fires_here(ImportedJob("job", job, "systemd"), after, count)
 
 
 @pytest.mark.parametrize("text", FIRES_BY_SYSTEMD)
 def test_imported_schedules_fire_at_the_same_times(text: str) -> None:
-    calendar = parse_calendar(text)
+    calendar = parse_on_calendar(text)
     if FIRES_BY_SYSTEMD[text]:
         assert formatted(here(calendar, BASE, 6)) == FIRES_BY_SYSTEMD[text]
 
@@ -82,7 +82,7 @@ ZONES = st.sampled_from(["UTC", "Asia/Tokyo", "America/Phoenix"])  # without clo
 def test_any_expression_fires_like_systemd(
     weekdays: str, year: str, month: str, sign: str, day: str, hour: str, minute: str, second: str, zone: str
 ) -> None:
-    calendar = parse_calendar(f"{weekdays}{year}-{month}{sign}{day} {hour}:{minute}:{second} {zone}")
+    calendar = parse_on_calendar(f"{weekdays}{year}-{month}{sign}{day} {hour}:{minute}:{second} {zone}")
     theirs = calendar.fires(BASE, 5)
     # A rule ends here if it has no match for too long.
     assume(theirs and theirs[-1] < BASE + 8 * 365 * 86400 * SECOND)
@@ -91,7 +91,7 @@ def test_any_expression_fires_like_systemd(
 
 def test_daylight_saving_changes() -> None:
     """systemd skips a time that does not exist, and runs a repeated one once."""
-    calendar = parse_calendar("*-*-* 02:30:00 Europe/Berlin")
+    calendar = parse_on_calendar("*-*-* 02:30:00 Europe/Berlin")
     before = int(datetime(2027, 3, 27, 12, tzinfo=UTC).timestamp()) * SECOND
     assert formatted(calendar.fires(before, 2)) == ["2027-03-29 00:30:00", "2027-03-30 00:30:00"]
     assert formatted(here(calendar, before, 2)) == ["2027-03-28 01:00:00", "2027-03-29 00:30:00"]
@@ -123,16 +123,16 @@ def test_daylight_saving_changes() -> None:
     ],
 )
 def test_rejects_invalid_expressions(text: str, message: str) -> None:
-    with pytest.raises(CalendarError, match=re.escape(message)):
-        parse_calendar(text)
+    with pytest.raises(OnCalendarError, match=re.escape(message)):
+        parse_on_calendar(text)
 
 
 @given(st.text("*-~:/.,0123456789MonFri UTC@", max_size=30))
 def test_any_text_is_read_or_rejected(text: str) -> None:
     try:
-        calendar = parse_calendar(text)
-        calendar.schedules(BASE)
-    except CalendarError:
+        calendar = parse_on_calendar(text)
+        calendar.to_schedules(BASE)
+    except OnCalendarError:
         return
     first = calendar.fires(BASE, 1)
     assert not first or first[0] > BASE
@@ -140,5 +140,5 @@ def test_any_text_is_read_or_rejected(text: str) -> None:
 
 def test_a_single_time() -> None:
     at = BASE // SECOND + 3600
-    assert parse_calendar(f"@{at}").schedules(BASE) == ["@at 2026-11-26T17:35:12Z"]
-    assert parse_calendar(f"@{at - 86400}").fires(BASE, 1) == []
+    assert parse_on_calendar(f"@{at}").to_schedules(BASE) == ["@at 2026-11-26T17:35:12Z"]
+    assert parse_on_calendar(f"@{at - 86400}").fires(BASE, 1) == []

@@ -12,19 +12,19 @@ from hypothesis import strategies as st
 
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.sources.systemd import importer
 from dkronpy.features.migration.sources.systemd.importer import read_timers
-from dkronpy.features.migration.sources.systemd.unit_commands import Specifiers, commands_of
+from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander, parse_commands
 from dkronpy.features.migration.sources.systemd.unit_files import (
-    Unit,
+    SystemdUnit,
     UnitError,
+    parse_time_span,
     parse_unit,
     split_commands,
     split_words,
-    time_span,
 )
-from dkronpy.features.migration.sources.systemd.unit_service import variables
+from dkronpy.features.migration.sources.systemd.unit_service import parse_environment_file
 from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of, fires_here, kinds
 
@@ -32,14 +32,14 @@ NOW = parse_rfc3339("2026-11-26T16:35:12Z")
 SERVICE = "[Service]\nType=oneshot\nExecStart=/bin/true\n"
 
 
-def one(folder: Path, timer: str, service: str = SERVICE, name: str = "backup") -> Mapped:
+def one(folder: Path, timer: str, service: str = SERVICE, name: str = "backup") -> ImportedJob:
     (folder / f"{name}.timer").write_text(timer)
     (folder / f"{name}.service").write_text(service)
     (job,) = read_timers([folder / f"{name}.timer"], "", NOW)
     return job
 
 
-def ran(tmp_path: Path, service: str, name: str = "backup") -> Mapped:
+def ran(tmp_path: Path, service: str, name: str = "backup") -> ImportedJob:
     job = one(tmp_path, "[Timer]\nOnCalendar=daily\n", f"[Service]\n{service}", name)
     assert not job.problem
     return job
@@ -160,14 +160,14 @@ def test_drop_ins_of_all_directories_count(tmp_path: Path) -> None:
 def test_a_unit_in_etc_replaces_the_one_in_usr_lib(tmp_path: Path) -> None:
     write(tmp_path, {f"{LIB}/a.timer": NIGHT, f"{LIB}/a.service": SERVICE, f"{ETC}/a.timer": DAWN})
     (job,) = read_timers([tmp_path / ETC / "a.timer", tmp_path / LIB / "a.timer"], "", NOW)
-    assert (job.place, job.document["schedule"]) == (str(tmp_path / ETC / "a.timer"), "0 5 * * *")
+    assert (job.location, job.document["schedule"]) == (str(tmp_path / ETC / "a.timer"), "0 5 * * *")
 
 
 def test_timers_can_be_given_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(tmp_path, {f"{LIB}/a.timer": NIGHT, f"{LIB}/a.service": SERVICE})
-    monkeypatch.setattr(importer, "SYSTEM", (tmp_path / ETC, tmp_path / LIB))
+    monkeypatch.setattr(importer, "SYSTEM_UNIT_DIRS", (tmp_path / ETC, tmp_path / LIB))
     (job,) = read_timers([Path("a.timer")], "", NOW)
-    assert (job.place, job.document["schedule"]) == (str(tmp_path / LIB / "a.timer"), "0 2 * * *")
+    assert (job.location, job.document["schedule"]) == (str(tmp_path / LIB / "a.timer"), "0 2 * * *")
 
 
 def test_enabled_timers_can_be_named(tmp_path: Path) -> None:
@@ -337,13 +337,13 @@ def test_privileges_before_commands_are_reported(tmp_path: Path) -> None:
     [("90", 90), ("1h 30min", 5400), ("1.5s", 1.5), ("2w", 14 * 86400), ("100ms", 0.1), ("1hour30m", 5400)],
 )
 def test_spans_of_time(text: str, seconds: float) -> None:
-    assert time_span(text) == seconds * SECOND
+    assert parse_time_span(text) == seconds * SECOND
 
 
 @pytest.mark.parametrize("text", ["", "h", "1 fortnight", "-5s", "99999d", "1h,2h"])
 def test_rejects_invalid_spans_of_time(text: str) -> None:
     with pytest.raises(UnitError):
-        time_span(text)
+        parse_time_span(text)
 
 
 def test_lines_that_systemd_ignores_are_reported(tmp_path: Path) -> None:
@@ -405,10 +405,12 @@ def test_splits_commands_as_systemd_does() -> None:
 @given(st.text(alphabet="[]Timer=\n\\#; ABunit.d\"'%$@{}", max_size=80))
 def test_any_text_is_read_or_rejected(text: str) -> None:
     for parse in (
-        lambda: parse_unit(text, "a.timer", Unit("a.timer", Path("a.timer"))),
+        lambda: parse_unit(text, "a.timer", SystemdUnit("a.timer", Path("a.timer"))),
         lambda: split_words(text),
-        lambda: commands_of(text, Specifiers(Unit("a@b.service", Path("/etc/a@.service"))), {"A": text}),
-        lambda: time_span(text),
+        lambda: parse_commands(
+            text, SpecifierExpander(SystemdUnit("a@b.service", Path("/etc/a@.service"))), {"A": text}
+        ),
+        lambda: parse_time_span(text),
     ):
         try:
             parse()
@@ -426,7 +428,7 @@ def test_a_shell_reads_the_accepted_variables_alike(
     for number, value in enumerate(values):
         path.write_text(f"V{number}={value}\n")
         try:
-            accepted |= variables(path.read_text(), path)
+            accepted |= parse_environment_file(path.read_text(), path)
         except UnitError:
             continue
         with (path.parent / "all.env").open("a") as file:

@@ -12,7 +12,7 @@ import pytest
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.migration.model.move import Counterpart, OldRun, OldScheduler, Subject
+from dkronpy.features.migration.model.migration import Counterpart, MigratingJob, OldRun, OldScheduler
 from dkronpy.features.migration.sources.systemd.driver import DRIVER, _spread_shift, _to_job_time
 from dkronpy.features.migration.sources.systemd.importer import read_timers
 
@@ -52,8 +52,8 @@ def timer(second: int, kind: str) -> Entry:
 
 def runs_in(entries: list[Entry], schedule: str = "OnCalendar=hourly", zone: str = "UTC") -> tuple[OldRun, ...]:
     data = "\n".join(map(json.dumps, [entry(0, "started", unit="other.service"), *entries])).encode()
-    subject = Subject(JOB, Counterpart(OldScheduler.SYSTEMD, "job.timer", schedule=schedule), MIDNIGHT)
-    (observation,) = DRIVER.read(data, [subject], zone)
+    subject = MigratingJob(JOB, Counterpart(OldScheduler.SYSTEMD, "job.timer", schedule=schedule), MIDNIGHT)
+    (observation,) = DRIVER.read_log(data, [subject], zone)
     return observation.runs
 
 
@@ -119,7 +119,7 @@ def test_a_copy_is_read_in_the_zone_of_its_machine() -> None:
 
 def test_says_what_a_file_should_be() -> None:
     with pytest.raises(ValueError, match="journalctl -o json"):
-        DRIVER.read(b"Dec 26 05:23:24 db1 systemd[1]: Starting job.service...\n", [], "UTC")
+        DRIVER.read_log(b"Dec 26 05:23:24 db1 systemd[1]: Starting job.service...\n", [], "UTC")
 
 
 def test_a_spread_fire_is_on_the_same_side_of_the_cut_as_the_timers() -> None:

@@ -1,0 +1,163 @@
+"""Implements `dkron take`, which cuts jobs over from their old scheduler, and `dkron give-back`, which rolls back.
+
+The API calls a job's migration a move, and a cutover or rollback a switch. A job's `side` says who runs it: `here` is
+this cluster, and `there` is the old scheduler."""
+
+from __future__ import annotations
+
+import time
+from argparse import Namespace
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.output import Column, Listing
+from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.terminal import format_time
+from dkronpy.client import Refused, Unavailable, Unreachable
+
+if TYPE_CHECKING:
+    from dkronpy.client import Move
+
+_POLL_INTERVAL_SECONDS: Final = 0.25
+_HELP_DETAILS: Final = """\
+The leader carries out the switch, also if this command or the leader itself
+dies. Each fire runs on one side; one that is due meanwhile may start late.
+Dependent jobs move with their parents. See docs/migration.md."""
+
+
+class _CutoverDirection(NamedTuple):
+    """A cutover or a rollback. Jobs show `pending_side` until they reach `side`. `verb` is what the user must do to
+    them in the old scheduler with --by-hand."""
+
+    command: str
+    side: str
+    pending_side: str
+    verb: str
+
+
+_CUT_OVER: Final = _CutoverDirection("take", "here", "taking", "stop")
+_ROLL_BACK: Final = _CutoverDirection("give-back", "there", "giving_back", "start")
+
+
+def add_commands(commands: Subcommands) -> None:
+    for direction, summary, example in (
+        (_CUT_OVER, "stop shadows at their old scheduler, and run them here", "dkron take $(dkron compare --green)"),
+        (_ROLL_BACK, "return jobs to their old scheduler, and keep them as shadows", "dkron give-back backup"),
+    ):
+        command = add_command(
+            commands, direction.command, run_cutover, summary, details=_HELP_DETAILS, examples=[example]
+        )
+        command.set_defaults(direction=direction)
+        command.add_argument("names", metavar="JOB", nargs="+")
+        step = command.add_mutually_exclusive_group()
+        step.add_argument(
+            "--by-hand", action="store_true", help=f"only let the fires wait, while you {direction.verb} the jobs there"
+        )
+        step.add_argument("--done", action="store_true", help="end a switch by hand: you have done your part")
+        step.add_argument("--cancel", action="store_true", help="call a switch off: the old scheduler is as it was")
+        command.add_argument(
+            "--at", type=parse_time, metavar="TIME", help="with --done: when you did it (default: now)"
+        )
+        command.add_argument(
+            "--timeout",
+            type=parse_count,
+            default=120,
+            metavar="SECONDS",
+            help="how long to wait (default: %(default)s)",
+        )
+
+
+def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
+    direction: _CutoverDirection = arguments.direction
+    if arguments.at and not arguments.done:
+        raise CommandError("--at belongs to --done", ExitCode.USAGE)
+    jobs = {job["name"]: job for job in context.client.jobs()}
+    names = [name if name in jobs else context.client.job(name)["name"] for name in dict.fromkeys(arguments.names)]
+    dependent = {name for name in names if jobs[name]["parent_job"] or jobs[name]["depends_on"]}
+    send = _choose_request(context, arguments)
+    moves: dict[str, Move] = {}
+    # Parents go first. Dependent jobs follow their parents, so they have no cutover of their own to finish or cancel.
+    for name in sorted(names, key=lambda name: name in dependent):
+        if name in dependent and (arguments.done or arguments.cancel):
+            continue
+        try:
+            moves[name] = send(name)
+        except Refused as error:
+            if error.status not in (400, 409):
+                raise
+            context.warn(str(error))
+    refused = len(moves) < len(names) - (len(dependent) if arguments.done or arguments.cancel else 0)
+    if not (arguments.by_hand or arguments.cancel):
+        _wait(context, direction, moves, dependent, arguments.timeout)
+    shown = [moves[name] for name in names if name in moves]
+    if shown:
+        context.output.print_rows(shown, _LISTING, "")
+    _print_next_steps(context, direction, shown)
+    reached = arguments.by_hand or arguments.cancel or all(move["side"] == direction.side for move in shown)
+    return ExitCode.OK if reached and not refused else ExitCode.FAILED
+
+
+def _choose_request(context: CommandContext, arguments: Namespace) -> Callable[[str], Move]:
+    """Return the client call that the options ask for. It takes the name of a job."""
+    client = context.client
+    if arguments.done:
+        return lambda name: client.finish_switch(name, at=arguments.at)
+    if arguments.cancel:
+        return client.cancel_switch
+    start = client.take_over if arguments.direction is _CUT_OVER else client.give_back
+    return lambda name: start(name, by_hand=arguments.by_hand)
+
+
+def _wait(
+    context: CommandContext, direction: _CutoverDirection, moves: dict[str, Move], dependent: set[str], timeout: float
+) -> None:
+    """Poll the server and update `moves` until the cutovers end or time out. Tolerates an unreachable server."""
+    deadline = time.monotonic() + timeout
+    printed: set[str] = set()
+    while _is_in_progress(direction, moves, dependent) and time.monotonic() < deadline:
+        time.sleep(_POLL_INTERVAL_SECONDS)
+        try:
+            moves.update((move["job_name"], move) for move in context.client.moves() if move["job_name"] in moves)
+            reasons = {move["waiting"] for move in moves.values() if move["waiting"]}
+        except (Unreachable, Unavailable) as error:
+            reasons = {str(error)}
+        for reason in sorted(reasons - printed):
+            context.warn(f"waiting: {reason}")
+        printed |= reasons
+
+
+def _is_in_progress(direction: _CutoverDirection, moves: Mapping[str, Move], dependent: set[str]) -> bool:
+    if any(move["side"] == direction.pending_side and not move["by_hand"] for move in moves.values()):
+        return True
+    # If only dependent jobs are left, they are about to follow their parents.
+    behind = {name for name, move in moves.items() if move["side"] != direction.side}
+    return bool(behind) and behind <= dependent
+
+
+def _print_next_steps(context: CommandContext, direction: _CutoverDirection, moves: Sequence[Move]) -> None:
+    pending = [move for move in moves if move["side"] == direction.pending_side]
+    if names := " ".join(move["job_name"] for move in pending if move["by_hand"]):
+        context.warn(f"their fires wait now. {direction.verb.title()} the jobs there between two fires, and then run:")
+        context.note(f"  dkron {direction.command} --done {names}")
+    if any(not move["by_hand"] for move in pending):
+        context.warn(f"the cluster goes on with the switch: dkron {direction.command} with these jobs waits for it")
+
+
+def _describe_progress(move: Move) -> str:
+    if move["failure"]:
+        return f"called off: {move['failure']}"
+    if move["side"] in (_CUT_OVER.pending_side, _ROLL_BACK.pending_side):
+        return "waits for you" if move["by_hand"] else move["waiting"]
+    return f"runs its fires after {format_time(move['cut'])}" if move["cut"] else ""
+
+
+_LISTING: Final = Listing(
+    (
+        Column("JOB", "job_name", keep_whole=True),
+        Column("FROM", "scheduler", drop_rank=1),
+        Column("SIDE", lambda move: move["side"].replace("_", " ")),
+        Column("REMARK", _describe_progress, keep_whole=True),
+    ),
+    ("job_name", "scheduler", "side", "cut", "waiting", "failure"),
+)

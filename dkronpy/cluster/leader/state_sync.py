@@ -1,0 +1,202 @@
+"""Loads the scheduler state for a new leader, and then feeds it the changes that users write to the store.
+
+The mirror is the server's in-memory copy of the store. An edit of a job is adopted once the leader schedules by it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+
+from dkronpy.cluster.election.claims import LeadershipLostError
+from dkronpy.cluster.leader.resources import LeaderResources
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import parse_execution_id
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.mirror import Mirror, RecordChange
+from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
+
+WATCH_GAP_MESSAGE: Final = "the watch of the store was interrupted for so long that edits are missing"
+_JOBS_PER_YIELD: Final = 250
+
+
+async def load_scheduler_state(resources: LeaderResources, epoch: int) -> SchedulerState:
+    """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
+    else. Raises LeadershipLostError."""
+    mirror, holder = resources.mirror, resources.suspension
+    edits = await read_unadopted_edits(mirror, resources.catalog.jobs)
+    now, gaps, concurrent_changes = resources.now(), mirror.reload_count, list[RecordChange]()
+    content = take_snapshot(mirror, edits, now)
+    if fires_suspended := bool(holder.reason):
+        content = _without_fires(content)
+    scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
+    unsubscribe = mirror.subscribe(concurrent_changes.extend)
+    try:
+        # Loading 100,000 jobs takes seconds. If the event loop were blocked that long, the other servers would replace
+        # this leader, and then every successor for the same reason.
+        for number, _ in enumerate(scheduler.loading, 1):
+            if number % _JOBS_PER_YIELD == 0:
+                await asyncio.sleep(0)
+    finally:
+        unsubscribe()
+    if mirror.reload_count != gaps:
+        raise LeadershipLostError(WATCH_GAP_MESSAGE)
+    holder.attach(scheduler, fires_suspended=fires_suspended)
+    for change in concurrent_changes:
+        apply_change(scheduler, change, fires_suspended=bool(holder.reason))
+    return scheduler
+
+
+def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspended: bool) -> bool:
+    """Pass a change in the store to the scheduler state, and return whether the leader may have work to do. With
+    `fires_suspended`, schedules and planned triggers are left out."""
+    inbox, name, new = scheduler.inbox, change.name, change.new
+    match change.kind:
+        case "edits":
+            inbox.edits.append((name, _unscheduled_edit(new) if fires_suspended else new))
+        case "jobs" | "activity" | "runs":  # most changes
+            return False
+        case "states":
+            if new is None or new.adopted:  # Only the leader's own writes set `adopted`.
+                return False
+            inbox.states.append((name, new))
+        case "triggers" if new is not None and not (fires_suspended and new.is_planned):
+            inbox.triggers.append((name, int(change.key), new))
+        case "kills" if new is not None:
+            inbox.kills.append(((name, *parse_execution_id(change.key)), new.by))
+        case "hostreports" if new is not None:
+            inbox.reports.append((name, change.key, new))
+        case "imported" if new is not None:
+            scheduler.imported_runs[name] = new
+        case "backfills":
+            inbox.backfills.append((name, new))
+        case "pause":
+            scheduler.pause = new
+        case "settings":
+            scheduler.env = {} if new is None else new.env
+        case "groups":
+            scheduler.queue.set_limit(unquote(name), None if new is None else new.max)
+        case "calendars" if new is not None:
+            scheduler.exclusions = Exclusions({**scheduler.exclusions.records, name: new})
+        case "timezone":
+            return True
+        case _:
+            return False
+    return True
+
+
+async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[str, Sequence[Edit]]:
+    """Return the edits of every job that has changed since its adoption, up to what the mirror shows.
+
+    The edits of a job are read once, and later ones come from the mirror's watch. So this ends even if jobs are edited
+    all the time. Take the snapshot before anything else is awaited, or newer edits are missing."""
+    by_job: dict[str, list[Edit]] = {}
+    gaps = mirror.reload_count
+
+    def changed(changes: Sequence[RecordChange]) -> None:
+        for change in changes:
+            if change.kind == "edits" and change.name in by_job:
+                _append_if_newer(by_job[change.name], change.new)
+
+    unsubscribe = mirror.subscribe(changed)
+    try:
+        while True:
+            if mirror.reload_count != gaps:
+                gaps = mirror.reload_count
+                by_job.clear()
+            missing = _find_jobs_to_read(mirror, by_job)
+            if not missing:
+                return {name: edits for name, edits in by_job.items() if edits}
+            for name in missing:
+                concurrent_changes: list[Edit] = []
+                by_job[name] = concurrent_changes
+                edits = [edit for edit in await jobs.list_edits(name) if edit.since >= _adopted_at(mirror, name)]
+                for edit in concurrent_changes:
+                    _append_if_newer(edits, edit)
+                by_job[name] = edits
+    finally:
+        unsubscribe()
+
+
+def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
+    """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
+    missing: list[str] = []
+    for name, definition in mirror.jobs.items():
+        job, state = definition.value, mirror.states.get(name)
+        if job.since == (0 if state is None else state.value.adopted):
+            continue
+        edits = by_job.get(name)
+        if edits and edits[-1].since >= job.since:
+            continue
+        if state is None and job.since == job.created:
+            by_job[name] = [Edit(job.since, job=job)]
+        else:
+            missing.append(name)
+    missing.extend(name for name in mirror.states if name not in mirror.jobs and name not in by_job)
+    return missing
+
+
+def _append_if_newer(edits: list[Edit], edit: Edit) -> None:
+    if not edits or edit.since > edits[-1].since:
+        edits.append(edit)
+
+
+def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs) -> SchedulerSnapshot:
+    """Return the mirror's content in the scheduler's form. If no leader has run yet, scheduling begins at `now`."""
+    return SchedulerSnapshot(
+        jobs={name: job.value for name, job in mirror.jobs.items()},
+        states={name: state.value for name, state in mirror.states.items()},
+        executions=[execution.value for runs in mirror.executions.values() for execution in runs.values()],
+        triggers={key: trigger.value for key, trigger in mirror.triggers.items()},
+        kills={key: kill.value.by for key, kill in mirror.kills.items()},
+        edits=edits,
+        cursor=Cursor(now) if mirror.cursor is None else mirror.cursor.value,
+        calendars={name: calendar.value for name, calendar in mirror.calendars.items()},
+        pause=None if mirror.pause is None else mirror.pause.value,
+        env={} if mirror.settings is None else mirror.settings.value.env,
+        backfills={name: backfill.value for name, backfill in mirror.backfills.items()},
+        dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
+        imported={name: runs.value for name, runs in mirror.imported.items()},
+        reports={run: report.value for run, report in mirror.host_reports.items()},
+        node_limits=mirror.node_limits,
+        reports_sent=frozenset(
+            record.value.executions[index].key
+            for record in mirror.run_records.values()
+            for index in record.value.reports_sent
+        ),
+        group_limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
+    )
+
+
+def _adopted_at(mirror: Mirror, name: str) -> TimeNs:
+    state = mirror.states.get(name)
+    return 0 if state is None else state.value.adopted
+
+
+# ---- Hiding schedules while another scheduler is in charge, as on a standby cluster.
+
+
+def _without_fires(snapshot: SchedulerSnapshot) -> SchedulerSnapshot:
+    """Return the snapshot with all schedules disabled, and without planned triggers."""
+    return msgspec.structs.replace(
+        snapshot,
+        jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
+        edits={name: [_unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
+        triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.is_planned},
+    )
+
+
+def _unscheduled_edit(edit: Edit) -> Edit:
+    return edit if edit.job is None else msgspec.structs.replace(edit, job=_unscheduled(edit.job))
+
+
+def _unscheduled(job: Job) -> Job:
+    """Return the job disabled. A job with parents stays enabled, so that a chain that has begun here can finish."""
+    return job if job.parents else msgspec.structs.replace(job, disabled=True)

@@ -1,0 +1,57 @@
+"""Defines the RPC with which a server requests a node's faults, in order to raise alarms.
+
+The RPC is separate from the leader's session, so that a node can answer without a session, a runner or free disk space,
+and so that an unreachable node is noticed too."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from aiohttp import ClientError, WSServerHandshakeError
+
+from dkronpy.cluster.rpc.channel import ChannelError, KeyProvider
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.core.model.faults import Faults
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.util.plain_text import to_single_line
+
+PATH: Final = "/lanes/faults"
+_ENDPOINT: Final = RpcEndpoint(PATH, request_type=None, response_type=dict[str, list[str]])
+TIMEOUT_SECONDS: Final = 5.0
+MAX_MESSAGES_PER_KIND: Final = 5
+MAX_MESSAGE_CHARS: Final = 500
+
+
+def truncate_faults(faults: Faults) -> Faults:
+    """Return the kinds that have faults, with as much of their messages as fits into an alarm."""
+    return {
+        kind: [to_single_line(text, MAX_MESSAGE_CHARS) for text in texts[:MAX_MESSAGES_PER_KIND]]
+        + (
+            [f"there are {len(texts) - MAX_MESSAGES_PER_KIND} more in its log"]
+            if len(texts) > MAX_MESSAGES_PER_KIND
+            else []
+        )
+        for kind, texts in faults.items()
+        if texts
+    }
+
+
+def handler(name: str, keys: KeyProvider, faults: Callable[[], Faults]) -> Handler:
+    """Return the handler of `PATH` for the node with this name."""
+    return _ENDPOINT.request_handler(name, keys, lambda _: truncate_faults(faults()), timeout_seconds=TIMEOUT_SECONDS)
+
+
+async def fetch_faults(dialer: Dialer, name: str, keys: KeyProvider, node: Member) -> Faults | None:
+    """Return a node's faults, or None if its release lacks this RPC. `name` is this server. Raises ConnectionError."""
+    address = node.tags["rpc_addr"]
+    try:
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            return await _ENDPOINT.call(dialer, name, keys, node.name, address)
+    except (ChannelError, ClientError, OSError) as error:
+        if isinstance(error, WSServerHandshakeError) and error.status == 404:
+            return None
+        raise ConnectionError(str(error) or f"{address} does not answer within {TIMEOUT_SECONDS:.0f} s") from error

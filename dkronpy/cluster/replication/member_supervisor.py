@@ -1,0 +1,295 @@
+"""Supervises a server's etcd: restarts the process, and notices when the server has to rejoin with a fresh copy.
+
+`server.py` runs the supervisor for as long as the server is a member of etcd."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.cluster.replication import consistency, diagnostics, rules
+from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, POLL_INTERVAL_SECONDS, ReplicationContext
+from dkronpy.cluster.replication.data_directory import ReplicationError
+from dkronpy.cluster.replication.etcd.process import MEMBER_MISMATCH_MESSAGE, MEMBER_REMOVED_MESSAGE
+from dkronpy.cluster.replication.etcd.redirect_proxy import RedirectProxy
+from dkronpy.cluster.replication.maintenance import EtcdMaintenance
+from dkronpy.cluster.replication.membership_manager import MembershipManager
+from dkronpy.cluster.replication.peer_probe import (
+    MembershipCheck,
+    MembershipDenied,
+    NotAMember,
+    PeerResponse,
+    RetryLater,
+)
+from dkronpy.cluster.replication.snapshots import read_progress_from_disk
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.store.contract import Store, StoreUnavailableError
+from dkronpy.util.tasks import start_critical_task
+
+log = logging.getLogger(__name__)
+
+STARTUP_PEER_WAIT_SECONDS: Final = 3.0
+"""How long a starting server waits for unresponsive members. One of them may have recovered the cluster."""
+ELECTION_GRACE_SECONDS: Final = 3.0
+"""How long a missing quorum is attributed to an ordinary election."""
+MAX_CRASHES_WHILE_JOINING: Final = 3
+CRASHES_UNTIL_REPAIR: Final = 2
+"""How many times in a row a member's etcd may crash before its data counts as damaged."""
+MAX_HEALTHY_LAG_SECONDS: Final = 20.0
+_FAST_POLL_PERIOD_SECONDS: Final = 10.0
+"""How long a server polls faster after it has lost its store."""
+_MAX_RESTART_DELAY_SECONDS: Final = 10.0
+
+
+@dataclass(eq=False, repr=False)
+class MemberSupervisor:
+    """Polls etcd and the peers in a loop. `_use_store` gets the open store once this server may use it."""
+
+    _context: ReplicationContext
+    _membership_manager: MembershipManager
+    _use_store: Callable[[Store], object]
+    _on_status_changed: Callable[[], None]
+    _on_voters_changed: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._proxy = RedirectProxy(self._routes)
+        self._stall_detector = consistency.StallDetector(self._context)
+        self._deadlock_detector = consistency.ElectionDeadlockDetector(self._context)
+        self._started_at = self._last_quorum_at = time.monotonic()
+        self._context.caught_up_at = self._started_at  # The time before joining doesn't count as lag.
+        self._joining = not self._context.membership.settled and not self._context.directory.has_etcd_data()
+        self._crashes = 0
+        self._next_start = 0.0
+
+    async def run(self) -> str:
+        """Run until this server has to rejoin the cluster, and return why. Raises ReplicationError if it may not
+        rejoin."""
+        context = self._context
+        try:
+            async with asyncio.TaskGroup() as group:
+                maintenance = EtcdMaintenance(context, self._membership_manager, lambda: self._proxy.url)
+                tasks = [
+                    start_critical_task(group, maintenance.run(), "the upkeep of etcd"),
+                    start_critical_task(
+                        group, consistency.compare_periodically(context), "the comparison of the members"
+                    ),
+                ]
+                while (reason := await self._step()) is None:
+                    waiting = (
+                        not (context.has_quorum and context.store.has_backend)
+                        and time.monotonic() - self._last_quorum_at < _FAST_POLL_PERIOD_SECONDS
+                    )
+                    await context.sleep(FAST_POLL_INTERVAL_SECONDS if waiting else POLL_INTERVAL_SECONDS)
+                for task in tasks:
+                    task.cancel()
+        finally:
+            context.etcd_error, context.progress_on_disk, context.differing_peers, context.is_deadlocked = (
+                "",
+                None,
+                (),
+                False,
+            )
+            await self._proxy.close()
+        return reason
+
+    async def _step(self) -> str | None:
+        context = self._context
+        voters = context.membership.voters
+        await asyncio.gather(
+            self._poll_etcd(), context.probe.refresh() if context.has_quorum else context.probe_all_servers()
+        )
+        self._on_status_changed()
+        if reason := rules.why_discard_store(context.me, context.probe.others):
+            return reason
+        try:
+            if context.membership.settled and (reason := await self._stall_detector.why_stuck()):
+                return reason
+            await self._deadlock_detector.check()
+            if reason := await (self._step_with_quorum() if context.has_quorum else self._step_without_quorum()):
+                return reason
+            context.etcd.renew_certificate(context.membership.seats)
+            context.etcd.process.rotate_log()
+        except StoreUnavailableError as error:
+            context.set_problem(str(error))
+        except OSError as error:
+            context.set_problem(f"can't use the data directory {context.directory.path}: {error}")
+        if voters != context.membership.voters:
+            self._on_voters_changed()
+        return None
+
+    async def _poll_etcd(self) -> None:
+        context = self._context
+        await self._keep_running()
+        try:
+            context.etcd_state = await context.etcd.client.fetch_state() if context.etcd.process.is_running else None
+        except StoreUnavailableError as error:
+            log.debug("etcd does not answer: %s", error)
+            context.etcd_state = None
+
+    async def _keep_running(self) -> None:
+        context, etcd, now = self._context, self._context.etcd, time.monotonic()
+        if etcd.process.is_running:
+            return
+        try:
+            if etcd.process.has_crashed():
+                self._crashes += 1
+                self._next_start = now + min(
+                    FAST_POLL_INTERVAL_SECONDS * (4 ** min(self._crashes - 1, 9) - 1), _MAX_RESTART_DELAY_SECONDS
+                )
+                context.etcd_error = f"etcd has ended: {etcd.process.why_ended()}"
+                log.log(logging.WARNING if self._crashes == 1 else logging.DEBUG, "%s", context.etcd_error)
+            if now >= self._next_start and (self._joining or context.directory.has_etcd_data()):
+                await etcd.start(
+                    await etcd.select_program(context.membership), context.membership, proxy=self._proxy.url
+                )
+        except (ReplicationError, OSError) as error:
+            context.etcd_error = f"can't start etcd: {error}"
+
+    async def _step_with_quorum(self) -> str | None:
+        """Put the store into use. Return the reason if this server has to rejoin."""
+        context = self._context
+        if context.etcd_error or time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
+            context.caught_up_at = time.monotonic()  # The time without a quorum doesn't count as lag.
+        self._last_quorum_at, self._crashes = time.monotonic(), 0
+        context.etcd_error, context.progress_on_disk = "", None
+        await self._membership_manager.refresh()
+        context.save_membership(replace(context.membership, settled=True))
+        self._joining = False
+        await self._membership_manager.correct_addresses()
+        if self._proxy.url and not rules.needs_redirect_proxy(context.me, context.probe.others, context.membership):
+            self._proxy.retire()
+        if not context.store.has_backend:
+            unresponsive = {*context.membership.voters} - {member.name for member in context.members}
+            if (
+                unresponsive
+                and not any(peer.serving for peer in context.peers)
+                and time.monotonic() - self._started_at < STARTUP_PEER_WAIT_SECONDS
+            ):
+                context.set_problem(f"waits for an answer from {', '.join(sorted(unresponsive))}")
+                return None
+            await consistency.compare_with_peers(context)
+        if reason := rules.why_diverged(context.me, context.probe.others):
+            context.set_problem(f"{reason}: it copies theirs as soon as they have a majority without it")
+            self._on_status_changed()
+            return reason if await self._membership_manager.leave(permanently=True) else None
+        if not context.store.has_backend:
+            self._use_store(await context.etcd.client.open_store())
+        context.set_problem(self._describe_problem())
+        return None
+
+    def _describe_problem(self) -> str:
+        """Return what is wrong with an etcd that has a quorum, or an empty string."""
+        me = self._context.me
+        if me.etcd is not None and me.etcd.full:
+            return "etcd has reached its quota: if this lasts, raise --etcd-quota on all servers"
+        if me.lag > MAX_HEALTHY_LAG_SECONDS:
+            return "this server's etcd stays behind the others: check its disk, and the network between the servers"
+        return ""
+
+    async def _step_without_quorum(self) -> str | None:
+        """Diagnose why etcd has no quorum, and try to repair it. Return the reason if this server has to rejoin."""
+        context = self._context
+        context.differing_peers = ()
+        if self._joining and MEMBER_REMOVED_MESSAGE in context.etcd_error:
+            # This server answered too slowly while another one was joining, and was removed as a leftover learner.
+            return "this server's seat was taken back before it had joined"
+        if self._joining and self._crashes >= MAX_CRASHES_WHILE_JOINING:
+            if MEMBER_MISMATCH_MESSAGE in context.etcd_error:  # The members have changed, or a peer's list is outdated.
+                return "its etcd has found other members than it expected"
+            raise ReplicationError(
+                f"this server can't join: {context.etcd_error}; check that each server's etcd-port is open"
+            )
+        if not (self._joining or context.directory.has_etcd_data()):
+            return "the data of this server's etcd is gone"
+        if (working_peer := next((peer for peer in context.peers if peer.has_quorum), None)) is not None:
+            reply = await context.probe.request(
+                working_peer.name, MembershipCheck(context.membership.seat, ready=context.etcd_state is not None)
+            )
+            if reason := self._why_membership_lost(reply) or await self._why_damaged():
+                return reason
+            context.set_problem(context.etcd_error or (reply.reason if isinstance(reply, RetryLater) else ""))
+        else:
+            await self._report_missing_quorum()
+        if rules.needs_redirect_proxy(context.me, context.probe.others, context.membership):
+            await self._proxy.open()
+            await self._restart_if_outdated()
+        elif time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
+            await self._restart_if_outdated()
+        return None
+
+    def _why_membership_lost(self, reply: PeerResponse) -> str | None:
+        """Return why this server has to rejoin, given a peer's response to a membership check. Raises ReplicationError
+        if the server may not rejoin."""
+        context = self._context
+        match reply:
+            case NotAMember() if not context.membership.settled:
+                return "this server has no seat in the store"
+            case NotAMember(urls) if urls.get(context.name) == context.etcd.url:
+                return "this server has joined again since its data was written, so its disk has gone back in time"
+            case NotAMember():
+                raise ReplicationError(
+                    f"{context.name} was removed from the cluster, another machine has taken its place, or the other "
+                    "servers' disks are from before it joined (then keep a copy of its data directory, which has what "
+                    f"they have lost): to add this machine again, delete {context.directory.etcd_data}"
+                )
+            case MembershipDenied(reason):
+                raise ReplicationError(f"this server can't join: {reason}")
+            case _:
+                return None
+
+    async def _why_damaged(self) -> str | None:
+        """Return why etcd can't use its data, if a new copy would help and the others can give one."""
+        context = self._context
+        if self._joining or self._crashes < CRASHES_UNTIL_REPAIR or context.etcd.process.is_running:
+            return None
+        if (
+            not rules.has_quorum_without(context.name, context.membership, context.members)
+            or context.etcd.process.is_disk_full()
+        ):
+            return None
+        try:
+            await context.etcd.rule_out_program(context.membership)
+            await context.etcd.prepare()
+        except ReplicationError as error:  # the program or the port is at fault, not the data
+            context.etcd_error = f"can't start etcd: {error}"
+            return None
+        return f"its data is damaged, or its disk has gone back in time; {context.etcd_error}"
+
+    async def _report_missing_quorum(self) -> None:
+        """Report that no reachable member has a quorum, and read how recent this server's data is for a recovery."""
+        context = self._context
+        is_overdue = (
+            time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS
+        )  # by now, etcd has applied its log to its file
+        if is_overdue and context.progress_on_disk is None:
+            context.progress_on_disk = await read_progress_from_disk(context.directory, Keys(context.settings.keyspace))
+        problem = (
+            diagnostics.explain_missing_quorum(context.view())
+            if is_overdue
+            else "the members of the store have no leader"
+        )
+        context.set_problem("; ".join(filter(None, (context.etcd_error, problem))))
+
+    async def _restart_if_outdated(self) -> None:
+        """Stop an etcd whose version or options are outdated; the next step starts it again. Without a quorum, the
+        maintenance lock is not needed."""
+        context, etcd = self._context, self._context.etcd
+        try:
+            program = await etcd.select_program(context.membership)
+        except ReplicationError as error:
+            context.etcd_error = str(error)
+        else:
+            if etcd.process.is_running and etcd.is_outdated(program, self._proxy.url):
+                await etcd.stop(kill=True)
+
+    def _routes(self) -> dict[str, str]:
+        """Map every URL under which etcd may know a member to the member's current URL."""
+        urls = {peer.name: peer.url for peer in self._context.peers}
+        recorded = {member.url: urls.get(member.name, member.url) for member in self._context.membership.seats}
+        return {url: url for url in urls.values()} | recorded

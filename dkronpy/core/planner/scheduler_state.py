@@ -1,0 +1,306 @@
+"""The scheduler state: the leader's in-memory view of all jobs, nodes and runs, from which `plan.py` plans.
+
+A server loads the state from the store when it becomes the leader. Planning changes it at once, so it is ahead of the
+store by exactly one step (one commit). That commit is repeated until it succeeds or the server no longer leads. Runs
+are keyed by (job, group), where the group is the run's id within the job."""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
+from dkronpy.core.planner.counters import DigestPosition
+from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
+from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
+from dkronpy.core.planner.placement.start_failures import StartFailures
+from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state.run_queue import RunQueue
+from dkronpy.core.planner.state.run_table import RunTable
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.step import Inbox
+from dkronpy.core.planner.timing.definitions import JobDefinitions
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
+
+START_REPORT_DELAY_NS = 100 * MILLISECOND
+"""How long to hold back the report of a start. If the execution ends by then, one write records both."""
+EXTERNAL_RUN_RETENTION_NS = 120 * SECOND
+"""How long a finished run of another scheduler stays in the store, where repeated or late reports can find it."""
+SWEEP_THRESHOLD_NS = 30 * SECOND
+"""A new leader moves scheduled runs that are more overdue than this to a `Sweep`, so that they don't delay new ones."""
+
+
+class SchedulerState(JobDefinitions):
+    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
+    before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
+    through the `inbox`. Features set `observer` and `hold` once, between the loading and the first plan."""
+
+    def __init__(
+        self,
+        snapshot: SchedulerSnapshot,
+        *,
+        epoch: int,
+        rng: random.Random,
+        now: TimeNs,
+        load_incrementally: bool = False,
+    ) -> None:
+        """With `load_incrementally`, the state can't be used until the caller has exhausted the iterator `loading`."""
+        super().__init__(snapshot.cursor, snapshot.states)
+        self.inbox = Inbox()
+        self.observer = PlanObserver()
+        self.hold = SchedulingHold()
+        self.epoch = epoch
+        self.rng = rng
+        self.now = now
+        """The time of the last plan. It stands still when the clock goes back a little."""
+        self.pause = snapshot.pause
+        self.env = snapshot.env
+        self.exclusions = Exclusions(snapshot.calendars)
+        self.members: Sequence[Member] = ()
+        self.suspected: Collection[str] = ()
+        """Nodes that have missed a gossip probe. If such a node is dead, its session still lasts a few seconds."""
+        self.drained: Collection[str] = ()
+        """Nodes that tags no longer pick."""
+        self.spools: Mapping[str, str] = {}
+        """The spool id of each node that is connected to the leader. This shows a dead node sooner than gossip does."""
+        self.node_limits = NodeLimitsRegistry(snapshot.node_limits, now)
+        self.candidates = CandidateNodes()
+        """The nodes that tags pick from in the current plan."""
+        self.start_failures = StartFailures()
+        self.queue = RunQueue(snapshot.group_limits)
+        self.runs = RunTable(self.queue)
+        self.triggers: dict[tuple[str, int], TriggerRecord] = dict(snapshot.triggers)
+        self.new_triggers: deque[tuple[str, int]] = deque(sorted(snapshot.triggers, key=lambda key: key[1]))
+        """Triggers that no plan has handled yet."""
+        self.own_triggers: set[tuple[str, int]] = set()
+        """This leader's own triggers, which it must ignore when the store's watch echoes them: they may have run."""
+        self.later_triggers: list[tuple[TimeNs, str, int]] = []
+        """A heap of triggers for a later time, as (time, job, group). Cancelled ones may still be in it."""
+        self.imported_runs: dict[str, ImportedRuns] = dict(snapshot.imported)
+        """Runs of another system that are to be counted, by job."""
+        self.reports: dict[tuple[str, str], HostReport] = dict(snapshot.reports)
+        self.new_reports: deque[tuple[str, str]] = deque(sorted(self.reports, key=lambda id: self.reports[id].at))
+        """Reports that no plan has handled yet."""
+        self.external_run_checks: deque[tuple[TimeNs, str, int, str]] = deque()
+        """When to check each external run, as (time, job, group, id), the earliest first."""
+        self.kills: dict[ExecutionKey, str] = dict(snapshot.kills)
+        """Executions to end, and who asked for that; "" if a newer run replaces them."""
+        self.new_kills: deque[ExecutionKey] = deque(self.kills)
+        """Kills that no plan has handled yet."""
+        self.forced_kills: set[ExecutionKey] = set()
+        """Kills without a grace period."""
+        self.backfills: dict[str, Backfill] = {}
+        """Backfills that have not ended, by job."""
+        self.ended_runs: deque[tuple[str, int]] = deque()
+        """Finished runs whose dependent jobs have yet to be triggered."""
+        self.unarchived: list[Execution] = []
+        """Results that the previous leader may not have written to the history."""
+        self.digest_positions: dict[str, DigestPosition] = {}
+        """How many run durations of each job the history's digests include, as far as this leader knows."""
+        self.purging: dict[str, TimeNs] = {}
+        """Deleted jobs, with the time up to which their history is deleted once no such run is left in the store."""
+        self.last_step_was_full = False
+        self.loading = self._load(snapshot, now)
+        """Each iteration loads one job, so that the caller can let other tasks run in between."""
+        if not load_incrementally:
+            deque(self.loading, maxlen=0)
+
+    def _load(self, snapshot: SchedulerSnapshot, now: TimeNs) -> Iterator[None]:
+        by_run: dict[tuple[str, int], list[Execution]] = {}
+        for execution in snapshot.executions:
+            by_run.setdefault((execution.job, execution.group), []).append(execution)
+        for key, executions in by_run.items():
+            dependents = snapshot.dependents.get(key, ())
+            run = Run(executions, dependents)
+            run.reports_sent = snapshot.reports_sent.intersection(run.executions)
+            self.add_run(run)
+            if dependents:
+                self.ended_runs.append(key)
+            self.unarchived.extend(execution for execution in executions if execution.state.is_final)
+        for name, job in snapshot.jobs.items():
+            if name not in snapshot.edits:
+                self.load_adopted(job)
+                yield
+        for name, edits in snapshot.edits.items():
+            old = next((edit.job for edit in edits if edit.since == self.state(name).adopted), None)
+            if old is not None:
+                self.load_adopted(old)
+                yield
+        yield from self.create_sweep(now - SWEEP_THRESHOLD_NS)
+        for name, edits in snapshot.edits.items():
+            for edit in edits:
+                self.add_edit(name, edit)
+        self.begin_edits(now)
+        for name, backfill in snapshot.backfills.items():
+            self.set_backfill(name, backfill)
+        for name, state in snapshot.states.items():
+            if state.purge:
+                self.purging[name] = state.purge
+
+    # ---- Requests from users.
+
+    def add_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
+        """Add a trigger, unless it is known."""
+        if (name, group) not in self.triggers:
+            self.triggers[name, group] = record
+            self.new_triggers.append((name, group))
+
+    def set_backfill(self, name: str, backfill: Backfill | None) -> None:
+        """Begin, change or drop a job's backfill. A backfill that has ended does not begin again."""
+        progress = self.state(name).backfill
+        if backfill is None:
+            self.backfills.pop(name, None)
+        elif progress is None or progress.since != backfill.since or not progress.ended:
+            self.backfills[name] = backfill
+
+    def request_kill(self, key: ExecutionKey, by: str) -> None:
+        """Note a request to end an execution or to cancel a trigger."""
+        if key not in self.kills:
+            self.kills[key] = by
+            self.new_kills.append(key)
+
+    def wake_at(self, now: TimeNs) -> TimeNs | None:
+        """Return when there may be something to plan, or None if only a new input can change that."""
+        inbox = self.inbox
+        pending_work = (
+            inbox.ended,
+            inbox.lost,
+            inbox.archived,
+            inbox.resend,
+            inbox.cleared,
+            inbox.purged,
+            self.new_triggers and not self.upcoming_edits,  # These three may be waiting for an edit.
+            self.new_kills and not self.upcoming_edits,
+            self.new_reports and not self.upcoming_edits,
+            next(self.jobs_ready_for_import(), None),
+            self.ended_runs,
+            self.backlogs,
+            self.cursor.sweeps,
+            self.node_limits.unwritten,
+        )
+        if any(pending_work) or (self.queue.by_job and self.queue.changed and not self.is_paused):
+            return now
+        times = [edits[0].since for edits in self.upcoming_edits.values()]
+        if (observer_time := self.observer.wake_at(now)) is not None:
+            times.append(observer_time)
+        if self.later_triggers:
+            times.append(self.later_triggers[0][0])
+        if inbox.started:
+            times.append(min(report.at for report in inbox.started.values()) + START_REPORT_DELAY_NS)
+        if self.runs.retries:
+            times.append(self.runs.retries[0][0])
+        if self.external_run_checks:
+            times.append(self.external_run_checks[0][0])
+        if self.queue.deadlines:
+            times.append(self.queue.deadlines[0][0])
+        head = self.timeline.peek()
+        if head is not None:
+            times.append(head[0])
+        return min(times, default=None)
+
+    # ---- Nodes.
+
+    @property
+    def targets(self) -> Sequence[Member]:
+        """The members that tags may pick, with their limits."""
+        members = with_limits(self.members, self.node_limits.by_node)
+        if not self.drained:
+            return members
+        return [member for member in members if member.name not in self.drained]
+
+    def deprioritized_nodes(self, job: str) -> set[str]:
+        """Return the nodes that get the job's runs only if no others fit."""
+        return self.start_failures.deprioritized_nodes(job, self.now).union(self.suspected)
+
+    def update_candidates(self) -> None:
+        """Update the nodes that tags pick from, if any has joined, left or changed."""
+        members = with_limits(self.members, self.node_limits.by_node)
+        if self.candidates.is_current(members, self.drained, self.spools):
+            return
+        self.candidates = CandidateNodes(members, self.drained, self.spools)
+        self.node_limits.forget_unknown_nodes(self.candidates, self.now)
+        self.queue.nodes_changed()
+        # A server that has just restarted may not have met every node yet, so only nodes known to be dead count.
+        gone = {member.name for member in self.members if not member.is_alive}
+        for execution in self.runs.dispatched():
+            # A retry waits for its node as long as a running execution does.
+            if execution.attempt == 1 and execution.node in gone and execution.is_unsent:
+                self.inbox.lost.append((execution.key, "its order was not sent"))
+
+    # ---- Runs.
+
+    def add_run(self, run: Run) -> None:
+        self.runs.add_run(run)
+        if run.external:
+            self.external_run_checks.append(
+                (self.now + EXTERNAL_RUN_RETENTION_NS, run.job, run.group, run.first.reported)
+            )
+
+    def unused_run_id(self, job: str, group: int) -> int:
+        """Return `group`, or the next number that no run or trigger of the job has."""
+        while (job, group) in self.runs or (job, group) in self.triggers:
+            group += 1
+        return group
+
+    # ---- Jobs.
+
+    @property
+    def is_paused(self) -> bool:
+        return self.pause is not None and self.pause.is_active
+
+    @property
+    def is_trial_restore(self) -> bool:
+        """Whether the pause of `dkron restore --paused` still lasts."""
+        return self.pause is not None and self.pause.is_trial_restore
+
+    def is_from_trial_restore(self, fire: TimeNs) -> bool:
+        """Return whether a run for this time comes from a backup that was restored with `--paused`."""
+        return self.pause is not None and self.pause.is_trial_restore and fire <= self.pause.since
+
+    def job_of(self, execution: Execution) -> Job | None:
+        """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
+        can have runs before it is adopted, because its past fires are decided first."""
+        if execution.group <= self.purging.get(execution.job, -1):
+            return None
+        job = self.known_job(execution.job)
+        if job is not None and execution.job not in self.jobs and execution.group < job.created:
+            return None
+        return job
+
+    def known_job(self, name: str) -> Job | None:
+        """Return the job's adopted definition, or else the definition that is about to be adopted."""
+        return self.jobs.get(name) or self.current(name)
+
+    def digest_position(self, name: str) -> DigestPosition:
+        return self.digest_positions.get(name, (0, 0))
+
+    def jobs_ready_for_import(self) -> Iterator[str]:
+        """Yield the jobs whose imported runs can be counted now: no edit waits for adoption, and the job's statistics
+        can hold the runs' durations until the history's digests include them."""
+        for name, runs in self.imported_runs.items():
+            if name in self.backlogs or name in self.upcoming_edits:
+                continue
+            statistics, (origin, digested) = self.state(name).figures, self.digest_position(name)
+            undigested = statistics.observed - (digested if origin == statistics.origin else 0)
+            if undigested + len(runs.executions) <= MAX_RECENT_OBSERVATIONS:
+                yield name
+
+    def forget(self, name: str) -> None:
+        """Remove a deleted job and its triggers for later times."""
+        super().forget(name)
+        self.start_failures.forget_job(name)
+        self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
+
+    def finished_ephemeral_jobs(self) -> list[str]:
+        """Return the ephemeral jobs that have succeeded and whose run has left the store."""
+        finished = [name for name, job in self.jobs.items() if job.ephemeral and self.state(name).spent]
+        return [name for name in finished if not any(run.succeeded for run in self.runs.of_job(name))]

@@ -1,0 +1,81 @@
+"""Hides the channels, silences and warnings that a caller's roles don't cover."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.scope import CallerScope
+from dkronpy.core.model.names import matches_any_pattern
+from dkronpy.core.model.outage import OWNER_CHANNEL
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.job_names import state_of
+
+_NAME_PATTERN: Final = re.compile(r"\w(?:[\w.-]*\w)?")
+
+
+class AlertScope(CallerScope):
+    """One caller's view of channels and silences, for one response."""
+
+    def __init__(self, context: ApiContext, visibility: Visibility) -> None:
+        super().__init__(
+            visibility, context.services.mirror, context.services.cluster.members, context.channels_by_rule
+        )
+
+    def redact_channel(self, channel: Channel) -> Channel:
+        """Return a channel whose escalation names no hidden channels."""
+        if channel.escalate is None:
+            return channel
+        others = tuple(filter(self.sees_channel, channel.escalate.to))
+        return replace(channel, escalate=replace(channel.escalate, to=others) if others else None)
+
+    def may_read(self, text: str) -> bool:
+        """Whether a text about the cluster, such as a warning, names no node or channel that is hidden."""
+        return self._unlimited or self._hidden_names.isdisjoint(_NAME_PATTERN.findall(text))
+
+    @cached_property
+    def _hidden_names(self) -> set[str]:
+        nodes = {member.name for member in self._members()} - {member.name for member in self.members}
+        return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
+
+    def sees_silence(self, silence: Silence) -> bool:
+        """Whether the caller sees at least one name in each of the silence's lists: jobs, nodes and channels."""
+        seen = self.redact_silence(silence)
+        return all(getattr(seen, field) or not getattr(silence, field) for field in ("jobs", "nodes", "channels"))
+
+    def redact_silence(self, silence: Silence) -> Silence:
+        """Return a silence without the names that the caller may not see. If it names only visible jobs, the caller may
+        have written it, so it keeps all its nodes and channels."""
+        if self._unlimited:
+            return silence
+        jobs = tuple(filter(self._visibility.sees_any, silence.jobs))
+        own = bool(jobs) and all(map(self._visibility.sees, silence.jobs))
+        return replace(
+            silence,
+            jobs=jobs,
+            nodes=tuple(
+                name for name in silence.nodes if own or any(matches_any_pattern(host, (name,)) for host in self._hosts)
+            ),
+            channels=tuple(
+                name
+                for name in silence.channels
+                if own or any(matches_any_pattern(one, (name,)) for one in self._channels)
+            ),
+        )
+
+    @cached_property
+    def _channels(self) -> list[str]:
+        return [OWNER_CHANNEL, *filter(self.sees_channel, self._mirror.table(CHANNELS))]
+
+    @cached_property
+    def _hosts(self) -> set[str]:
+        """The caller's nodes, and the hosts on which their jobs have failed last, which may be outside the cluster."""
+        outages = (state_of(self._mirror, name).outage for name in self._visibility.jobs)
+        return {member.name for member in self.members}.union(*(one.where for one in outages if one is not None))

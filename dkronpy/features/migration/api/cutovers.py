@@ -1,0 +1,171 @@
+"""The routes that cut jobs over from their old scheduler, and roll them back. The counterpart is the same job at the
+old scheduler. Until its cutover, the job here is a shadow, whose fires start nothing."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import author_of
+from dkronpy.api.base.parameters import InBody, WritableJob
+from dkronpy.api.base.responses import HttpError, invalid
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Time
+from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
+from dkronpy.features.migration.store.migrations import MigrationWriter, get_migration, migrating_jobs, root_ancestors
+
+
+class CutoverRequestBody(Document, frozen=True, gc=False, omit_defaults=True):
+    """The body of a request to cut a job over or to roll it back."""
+
+    by_hand: bool = False
+    """Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`."""
+
+
+class FinishCutoverBody(Document, frozen=True, gc=False, omit_defaults=True):
+    """The body of a request that finishes a manual cutover."""
+
+    at: Time = None
+    """When you did that; now, if it is not given."""
+
+
+_CutoverBody = Annotated[CutoverRequestBody, InBody(no_synonyms=("by_hand",))]
+_FinishBody = Annotated[FinishCutoverBody, InBody(no_synonyms=("at",))]
+_CounterpartBody = Annotated[Counterpart, InBody(required=True)]
+
+
+class MigrationSide(StrEnum):
+    """Which scheduler runs a job that is being migrated."""
+
+    THERE = "there"
+    """The old scheduler runs the job, and here it is a shadow."""
+    CUTTING_OVER = "taking"
+    HERE = "here"
+    ROLLING_BACK = "giving_back"
+
+
+class MoveSchema(msgspec.Struct, frozen=True):
+    """A job that has a counterpart at its old scheduler."""
+
+    job_name: str
+    scheduler: OldScheduler
+    side: MigrationSide
+    by_hand: bool
+    """Whether the switch waits for a person."""
+    fires_wait_since: Timestamp | None
+    """Since when its fires have been waiting for the end of the switch."""
+    waiting: str
+    """Why the switch is not done yet."""
+    failure: str
+    """Why the newest switch was called off."""
+    cut: Timestamp | None
+    """The time of the newest switch. One side has run the fires up to this time, and the other runs the later fires."""
+
+
+def side_of(job: Job, migration: Migration | None) -> MigrationSide:
+    if migration is None or migration.switch is None:
+        return MigrationSide.THERE if job.shadow else MigrationSide.HERE
+    return MigrationSide.CUTTING_OVER if job.shadow else MigrationSide.ROLLING_BACK
+
+
+def describe_migration(job: Job, migration: Migration) -> MoveSchema:
+    cutover = migration.switch
+    return MoveSchema(
+        job_name=job.name,
+        scheduler=migration.counterpart.scheduler,
+        side=side_of(job, migration),
+        by_hand=cutover is not None and cutover.by_hand,
+        fires_wait_since=time_or_null(job.since if job.awaits_cutover else None),
+        waiting="" if cutover is None else cutover.waiting,
+        failure=migration.failure,
+        cut=time_or_null(migration.cut),
+    )
+
+
+@dataclass(eq=False, repr=False)
+class CutoverRoutes(ContextResource, tag="jobs"):
+    _moves: MigrationWriter
+
+    @route("GET /v1/moves", Permission.VIEW)
+    async def moves(self, request: web.Request) -> list[MoveSchema]:
+        """The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name."""
+        visible = self._context.visibility(request).jobs
+        return [
+            describe_migration(job, migration) for job, migration in migrating_jobs(self._mirror) if job.name in visible
+        ]
+
+    @route("PUT /v1/jobs/{job}/counterpart", Permission.ADMIN, errors=[409, 503, 507])
+    async def set_counterpart(self, request: web.Request, job: WritableJob, body: _CounterpartBody) -> None:
+        """Say where the job's old scheduler has it. The cluster then watches it there, and can switch it."""
+        # Only an administrator may do this, because nodes read and change the files that a counterpart names.
+        await self._moves.set_counterpart(job.name, body, by=author_of(request))
+
+    @route("DELETE /v1/jobs/{job}/counterpart", Permission.ADMIN, errors=[409, 503, 507])
+    async def forget_counterpart(self, request: web.Request, job: WritableJob) -> None:
+        """Forget the job's counterpart and its comparison. Both sides stay as they are."""
+        await self._moves.set_counterpart(job.name, None, by=author_of(request))
+
+    @route("POST /v1/jobs/{job}/take", Permission.EDIT, status=202, errors=[409, 503, 507])
+    async def take_over(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
+        """Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
+
+        Asking again changes nothing. Dependent jobs move with their parents.
+
+        202: The request is stored. `GET /v1/moves` shows its progress."""
+        return await self._request_cutover(request, job, body.by_hand, shadow=False)
+
+    @route("POST /v1/jobs/{job}/give-back", Permission.EDIT, status=202, errors=[409, 503, 507])
+    async def give_back(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
+        """Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
+
+        202: The request is stored. `GET /v1/moves` shows its progress."""
+        return await self._request_cutover(request, job, body.by_hand, shadow=True)
+
+    @route("POST /v1/jobs/{job}/switch", Permission.EDIT, errors=[409, 503, 507])
+    async def finish_switch(self, request: web.Request, job: WritableJob, body: _FinishBody) -> MoveSchema:
+        """End a switch by hand, after you have stopped or started the job at its old scheduler.
+
+        200: The job is on the other side."""
+        now = self._now()
+        if body.at is not None and body.at > now:
+            raise invalid(("at", "is in the future: write when you have switched the old scheduler"))
+        await self._moves.end_manual_cutover(job.name, now if body.at is None else body.at, by=author_of(request))
+        return self._describe(job.name)
+
+    @route("DELETE /v1/jobs/{job}/switch", Permission.EDIT, errors=[409, 503, 507])
+    async def cancel_switch(self, request: web.Request, job: WritableJob) -> MoveSchema:
+        """Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
+
+        200: The job stays on its side."""
+        await self._moves.end_manual_cutover(job.name, None, by=author_of(request))
+        return self._describe(job.name)
+
+    async def _request_cutover(self, request: web.Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveSchema:
+        """Request a cutover, or with `shadow` a rollback. A dependent job only follows its ancestors."""
+        if not job.parents or get_migration(self._mirror, job.name) is None:
+            await self._moves.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
+            return self._describe(job.name)
+        target_sides = (
+            (MigrationSide.THERE, MigrationSide.ROLLING_BACK)
+            if shadow
+            else (MigrationSide.HERE, MigrationSide.CUTTING_OVER)
+        )
+        for root in root_ancestors(self._mirror, job):
+            if side_of(root, get_migration(self._mirror, root.name)) not in target_sides:
+                named = repr(root.name) if root.name in self._context.visibility(request).jobs else "another job"
+                raise HttpError(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
+        return self._describe(job.name)
+
+    def _describe(self, name: str) -> MoveSchema:
+        job, migration = self._context.require_job(name).value, get_migration(self._mirror, name)
+        if migration is None:
+            raise HttpError(409, f"job {name!r} no longer has an old scheduler")
+        return describe_migration(job, migration)

@@ -1,0 +1,248 @@
+"""Turns a job's stored comparison with its old scheduler into the status and summary that `dkron compare` shows.
+
+The "sides" are this cluster and the old scheduler. Each machine's scheduler has its own entry in `record.lanes`, which
+comes from polling the node on that machine, or from an uploaded log file (`copied`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs, format_approximate_duration
+from dkronpy.features.migration.compare.causes import MAX_ZONE_OFFSET_NS
+from dkronpy.features.migration.compare.matching import classify_unmatched
+from dkronpy.features.migration.compare.merging import MAX_MACHINES
+from dkronpy.features.migration.compare.messages import REMARK_MESSAGES, describe_mismatch
+from dkronpy.features.migration.compare.rules import picks_random_nodes, timing_checksum
+from dkronpy.features.migration.model.comparison import (
+    ComparisonCounts,
+    ComparisonRecord,
+    FireRole,
+    MachineComparison,
+    Mismatch,
+    MismatchCause,
+    MismatchKind,
+)
+from dkronpy.features.migration.model.migration import Migration
+
+DEFAULT_AGREEMENT_NS: Final = 7 * 24 * HOUR
+"""For how long the sides must agree, unless the user says otherwise."""
+
+
+class ComparisonStatus(StrEnum):
+    """Where a comparison stands, the worst first."""
+
+    DIFFERS = "differs"
+    """The sides have differed within the time for which they must agree."""
+    UNWATCHED = "unwatched"
+    """The old scheduler's records can't be read."""
+    NO_COUNTERPART = "no_counterpart"
+    """The job is a shadow (it starts no runs), but is not linked to a job in an old scheduler."""
+    WAITING = "waiting"
+    """The sides have not agreed for long enough, or the job has not yet been due on both."""
+    GREEN = "green"
+
+
+_STATUSES_WORST_FIRST: Final = list(ComparisonStatus)
+_SEVERE_KINDS: Final = (MismatchKind.TWICE, MismatchKind.MISSED)
+
+
+@dataclass(frozen=True)
+class Assessment:
+    """The status of one job's comparison. `mismatch` is the difference that the summary describes."""
+
+    status: ComparisonStatus
+    summary: str
+    mismatch: Mismatch | None = None
+    agreed_for: DurationNs = 0
+    counts: ComparisonCounts = field(default_factory=ComparisonCounts)
+    notes: Sequence[str] = ()
+    machines: dict[str, MachineComparison] = field(default_factory=dict)
+    """The machines that the assessment is based on."""
+    mismatches: Sequence[Mismatch] = ()
+    """The newest differences on these machines, oldest first."""
+
+    @property
+    def rank(self) -> tuple[int, int]:
+        """A sort key that puts the worst assessment first."""
+        kind = None if self.mismatch is None else self.mismatch.kind
+        kind_rank = _SEVERE_KINDS.index(kind) if kind in _SEVERE_KINDS else len(_SEVERE_KINDS)
+        return _STATUSES_WORST_FIRST.index(self.status), kind_rank
+
+
+NO_COUNTERPART: Final = Assessment(
+    ComparisonStatus.NO_COUNTERPART, "It has no counterpart to be compared with: import it with --shadow."
+)
+
+
+def assess_dependent(parents: Iterable[Assessment]) -> Assessment:
+    """Return the assessment of a dependent job, which has the status of its worst parent."""
+    worst = min(parents, key=lambda parent: (parent.rank, parent.agreed_for), default=None)
+    if worst is None:
+        return NO_COUNTERPART
+    return Assessment(worst.status, "It follows its parents.", agreed_for=worst.agreed_for)
+
+
+def assess(
+    job: Job, migration: Migration, record: ComparisonRecord | None, agreed_for: DurationNs, now: TimeNs
+) -> Assessment:
+    """Return the assessment of a job without parents. The sides must agree for the duration `agreed_for`."""
+    if record is None or not record.lanes:
+        if now - migration.since > HOUR:
+            return Assessment(ComparisonStatus.UNWATCHED, _NOT_POLLED_MESSAGE)
+        return Assessment(ComparisonStatus.WAITING, "The old scheduler has not been looked at yet.")
+    machines, stand_ins = _select_machines(job, record)
+    lone = [classify_unmatched(unmatched, migration.cut) for machine in machines.values() for unmatched in machine.lone]
+    mismatches = sorted([m for m in (*record.mismatches, *lone) if m.node in machines], key=lambda m: m.at)
+    differed = max([*(machine.differed for machine in machines.values()), *(unmatched.at for unmatched in lone)])
+    edited = job.since if record.revision and timing_checksum(job) != record.timing else record.edited
+    since = max(record.since, differed, edited)
+    current = _drop_stale_machines(machines)
+    watched = [machine for machine in current.values() if not machine.absent] or list(current.values())
+    agreed = min(agreed_time(machine, since) for machine in watched)
+    fired = any(machine.matched > since for machine in watched)
+    remarks = {remark for machine in machines.values() for remark in machine.remarks}
+    notes = [REMARK_MESSAGES[remark] for remark in sorted(remarks)]
+    if not job.shadow and not migration.cut:
+        notes.append("It is no shadow and was never taken, so it runs on both sides.")
+    if stand_ins:
+        notes.append(f"The records of {', '.join(stand_ins)} stand for a node with another name.")
+
+    mismatch = None
+    if differed > edited and not (agreed >= agreed_for and fired) and mismatches:
+        mismatch = _pick_main_mismatch(mismatches, edited)
+    problem = _find_problem(job, migration, record, current, now, stand_ins=len(stand_ins))
+    if mismatch is None and not problem:
+        mismatch = _compare_machines(job, migration, record, current, len(stand_ins))
+    if mismatch is not None:
+        status, summary = ComparisonStatus.DIFFERS, describe_mismatch(mismatch)
+        notes += [problem] if problem else []
+    elif problem:
+        status, summary = ComparisonStatus.UNWATCHED, problem
+    elif not fired:
+        status = ComparisonStatus.WAITING
+        summary = f"No fire on both sides {'since the job was edited' if edited else 'yet'}."
+    elif agreed < agreed_for:
+        status = ComparisonStatus.WAITING
+        summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."
+    else:
+        status, summary = ComparisonStatus.GREEN, f"Has agreed for {_format_span(agreed)}."
+    counts = sum_counts(machines.values(), migration.cut)
+    return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
+
+
+def agreed_time(machine: MachineComparison, since: TimeNs) -> DurationNs:
+    """Return how much of the time after `since` has records on both sides, and is decided."""
+    expected = (FireRole.SHADOW, FireRole.BESIDE)
+    until = min([machine.until, *(fire.at for fire in machine.fires if fire.role in expected and not fire.seen)])
+    return max(0, until - since - sum(min(gap.length, gap.until - since) for gap in machine.gaps if gap.until > since))
+
+
+def sum_counts(machines: Iterable[MachineComparison], cut: TimeNs) -> ComparisonCounts:
+    """Return the sum of the machines' counts, including the fires and runs that are still unmatched."""
+    machines = list(machines)
+    total = ComparisonCounts(
+        **{name: sum(getattr(each.tally, name) for each in machines) for name in ComparisonCounts.__struct_fields__}
+    )
+    for machine in machines:
+        for unmatched in machine.lone:
+            total.count(classify_unmatched(unmatched, cut).kind)
+    return total
+
+
+def _is_cut_over(job: Job, migration: Migration) -> bool:
+    return migration.cut > 0 and not job.shadow
+
+
+def _format_span(ns: DurationNs) -> str:
+    return format_approximate_duration(ns // SECOND) if ns >= SECOND else "0s"
+
+
+def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Mismatch:
+    """Return the most informative recent difference: a double run if there is one. An unmatched fire or run comes last,
+    because it may yet turn out to be a fire that ran earlier or later."""
+    newest = mismatches[-1]
+    recent = [m for m in reversed(mismatches) if m.at > max(edited, newest.at - MAX_ZONE_OFFSET_NS)]
+    one_sided = (MismatchKind.ONLY_HERE, MismatchKind.ONLY_THERE)
+    return min(
+        recent or [newest], key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in one_sided and not m.detail)
+    )
+
+
+# ---- Machines.
+
+_NOT_POLLED_MESSAGE: Final = "Nobody has looked at the old scheduler for an hour: check the job's tags, or use --log."
+
+
+def _select_machines(job: Job, record: ComparisonRecord) -> tuple[dict[str, MachineComparison], list[str]]:
+    """Return the machines to assess, and the stand-ins: machines from log files whose names match no node. Stand-ins
+    replace the nodes on which the old job was never found."""
+    machines = record.lanes
+    by_name = bool(record.nodes) and not picks_random_nodes(job)
+    stand_ins = [node for node, each in machines.items() if by_name and node and each.copied and not each.named]
+    unseen = [node for node, machine in machines.items() if not machine.present]
+    file_covers_all = any(machine.copied for machine in machines.values()) and (not by_name or "" in machines)
+    if file_covers_all or (stand_ins and len(unseen) <= len(stand_ins)):
+        machines = {node: machine for node, machine in machines.items() if machine.present} or machines
+    return machines, sorted(stand_ins)
+
+
+def _drop_stale_machines(machines: dict[str, MachineComparison]) -> dict[str, MachineComparison]:
+    """Return the machines without the nodes that are no longer polled."""
+    newest = max((machine.looked for machine in machines.values() if not machine.copied), default=0)
+    return {node: machine for node, machine in machines.items() if machine.copied or machine.looked > newest - HOUR}
+
+
+def _unobserved_nodes(
+    job: Job, migration: Migration, record: ComparisonRecord, machines: dict[str, MachineComparison]
+) -> list[str]:
+    """Return the job's target nodes whose machines have not been observed."""
+    if picks_random_nodes(job) or not migration.counterpart.is_per_machine or "" in machines:
+        return []
+    return [node for node in record.nodes if node not in machines]
+
+
+def _find_problem(
+    job: Job,
+    migration: Migration,
+    record: ComparisonRecord,
+    machines: dict[str, MachineComparison],
+    now: TimeNs,
+    *,
+    stand_ins: int,
+) -> str:
+    """Return why the old schedulers can't all be watched, or ""."""
+    if failing := sorted(node for node, machine in machines.items() if machine.problem):
+        others = f" and {len(failing) - 1} more" if len(failing) > 1 else ""
+        where = f" on {failing[0]}{others}" if failing[0] else ""
+        return f"Can't be watched{where}: {machines[failing[0]].problem.rstrip('.')}."
+    if record.crowded:
+        return f"At most {MAX_MACHINES} machines can be watched: name some in the counterpart's nodes."
+    stale = all(not machine.copied and now - machine.looked > HOUR for machine in machines.values())
+    if stale and not _is_cut_over(job, migration):
+        return _NOT_POLLED_MESSAGE
+    unobserved = _unobserved_nodes(job, migration, record, machines)
+    if len(unobserved) > stand_ins and not migration.counterpart.nodes:
+        return f"There are no records of {', '.join(unobserved[:3])} yet: wait for the next look, or use --log."
+    return ""
+
+
+def _compare_machines(
+    job: Job, migration: Migration, record: ComparisonRecord, machines: dict[str, MachineComparison], stand_ins: int
+) -> Mismatch | None:
+    """Return a mismatch if the old scheduler has the job on other machines than this cluster's target nodes."""
+    if _is_cut_over(job, migration):
+        return None
+    at = max(machine.until for machine in machines.values())
+    if all(machine.absent for machine in machines.values()):
+        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.GONE)
+    unobserved = _unobserved_nodes(job, migration, record, machines)
+    if len(unobserved) > stand_ins:
+        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, detail=", ".join(unobserved[:3]))
+    if len(unobserved) < stand_ins:
+        foreign = sorted(node for node, machine in machines.items() if machine.copied and not machine.named)
+        return Mismatch(at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, detail=", ".join(foreign[:3]))
+    return None

@@ -1,0 +1,203 @@
+"""Carries out cutovers on the leader: `dkron take` moves a job here from its old scheduler, `dkron give-back` returns
+it.
+
+The leader checks that the cutover can work, lets the job's fires wait (`Job.waits`), stops or resumes the old job, and
+flips `Job.shadow`, which is true while the old scheduler runs the job. Each step is stored, so a new leader
+continues."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, nodes_to_ask
+from dkronpy.features.migration.kinds import MIGRATIONS
+from dkronpy.features.migration.model import cutover_rules
+from dkronpy.features.migration.model.migration import (
+    CutoverResult,
+    DriverOperation,
+    DriverRequest,
+    MigratingJob,
+    Migration,
+)
+from dkronpy.features.migration.store.migrations import MigrationWriter, migrating_jobs, root_ancestors
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.job_names import ancestors_of, state_of, unfinished_executions
+from dkronpy.storage.catalog.mirror import RecordChange
+from dkronpy.storage.catalog.writing import JobError
+from dkronpy.storage.store.contract import StoreError
+
+log = logging.getLogger(__name__)
+
+POLL_INTERVAL_SECONDS: Final = 0.25
+RETRY_DELAY_SECONDS: Final = 1.0
+DEPENDENT_JOB_AUTHOR: Final = "its parents' switch"
+"""The author that the audit log names when a dependent job follows its parents."""
+
+
+class _Batch(NamedTuple):
+    """Jobs with the same operation and nodes share their requests."""
+
+    operation: DriverOperation
+    nodes: tuple[str, ...]
+
+
+class CutoverCoordinator:
+    """Carries out the cutovers that users have requested."""
+
+    def __init__(self, catalog: Catalog, send: SendDriverRequest, members: Callable[[], Sequence[Member]]) -> None:
+        self._migrations = MigrationWriter(catalog.store, catalog.mirror, catalog.now)
+        self._mirror = catalog.mirror
+        self._now = catalog.now
+        self._send = send
+        self._members = members
+        self._changed = asyncio.Event()
+        self._busy: set[str] = set()
+        """The jobs whose old schedulers are being asked."""
+
+    async def run(self) -> None:
+        """Work until cancelled. A node that is slow to answer delays only its own jobs."""
+        unsubscribe = self._mirror.subscribe(self._wake)
+        try:
+            async with asyncio.TaskGroup() as group:
+                while True:
+                    self._changed.clear()
+                    jobs = migrating_jobs(self._mirror)
+                    if not any(migration.switch or self._is_on_wrong_side(job) for job, migration in jobs):
+                        await self._changed.wait()
+                    else:
+                        for batch, subjects in (await self._prepare()).items():
+                            self._busy.update(subject.job.name for subject in subjects)
+                            group.create_task(self._carry_out(batch, subjects))
+                    await asyncio.sleep(POLL_INTERVAL_SECONDS)
+        finally:
+            unsubscribe()
+
+    def _wake(self, changes: Sequence[RecordChange]) -> None:
+        if self._mirror.table(MIGRATIONS) and any(change.kind in ("moves", "jobs") for change in changes):
+            self._changed.set()
+
+    # ---- The steps that need no old scheduler.
+
+    async def _prepare(self) -> dict[_Batch, list[MigratingJob]]:
+        """Take the steps that need no old scheduler, and return the jobs whose old schedulers must be asked now."""
+        for job, _ in list(migrating_jobs(self._mirror)):
+            if self._is_on_wrong_side(job) and (job.shadow or not self._may_be_started(job)):
+                await _try_write(self._migrations.follow_parents(job, by=DEPENDENT_JOB_AUTHOR))
+        batches: dict[_Batch, list[MigratingJob]] = {}
+        for job, migration in list(self._pending()):
+            step = self._prepare_cutover(job, migration) if job.awaits_cutover else self._prepare_check(job, migration)
+            if (ready := await step) is not None:
+                batch, subject = ready
+                batches.setdefault(batch, []).append(subject)
+        return batches
+
+    def _pending(self) -> Iterator[tuple[Job, Migration]]:
+        for job, migration in migrating_jobs(self._mirror):
+            if migration.switch is not None and not migration.switch.by_hand and job.name not in self._busy:
+                yield job, migration
+
+    async def _prepare_check(self, job: Job, migration: Migration) -> tuple[_Batch, MigratingJob] | None:
+        """Return the request that checks whether the cutover can begin; None if the cutover ends or must wait."""
+        mirror, members = self._mirror, self._members()
+        nodes = nodes_to_ask(job, migration.counterpart, members)
+        paused = mirror.pause is not None and mirror.pause.value.is_active
+        usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
+        if refused := cutover_rules.find_refusal_reason(job, usable, paused=paused):
+            await _try_write(self._migrations.cancel_cutover(job, refused))
+        elif job.disabled and not job.shadow:  # a disabled job stays stopped in the old scheduler
+            await _try_write(self._migrations.finish_cutover(job, {"": self._now()}))
+        elif not nodes:
+            await _try_write(
+                self._migrations.cancel_cutover(job, "no node is on its old scheduler's machine: use --by-hand")
+            )
+        elif wait_reason := cutover_rules.find_postponement_reason(
+            job, self._now(), in_flight=self._has_run_in_flight(job.name)
+        ):
+            await _try_write(self._migrations.record_wait_reason(job, wait_reason))
+        else:
+            operation = DriverOperation.CHECK_STOP if job.shadow else DriverOperation.CHECK_RESUME
+            return _Batch(operation, tuple(nodes)), MigratingJob(job, migration.counterpart, self._now())
+        return None
+
+    async def _prepare_cutover(self, job: Job, migration: Migration) -> tuple[_Batch, MigratingJob] | None:
+        """Return the request that stops or resumes the old job, or None while this cluster may still run the job."""
+        assert migration.switch is not None, "only pending switches are looked at"
+        since = cutover_rules.waiting_since(job, state_of(self._mirror, job.name))
+        if since is None or self._now() < since + cutover_rules.MAX_CLOCK_SKEW_NS:
+            return None
+        if self._has_run_in_flight(job.name) and not job.may_overlap:
+            await _try_write(self._migrations.record_wait_reason(job, "its last run here is still in flight"))
+            return None
+        operation = DriverOperation.STOP if job.shadow else DriverOperation.RESUME
+        return _Batch(operation, migration.switch.nodes), MigratingJob(job, migration.counterpart, since)
+
+    def _has_run_in_flight(self, name: str) -> bool:
+        return any(True for _ in unfinished_executions(self._mirror, name))
+
+    # ---- Dependent jobs. They are left unchanged in the old scheduler, because only their parents start them.
+
+    def _is_on_wrong_side(self, job: Job) -> bool:
+        """Whether a dependent job is on the wrong side. It belongs here as soon as a root ancestor may run here."""
+        if not job.parents:
+            return False
+        return job.shadow != all(root.shadow and not root.awaits_cutover for root in root_ancestors(self._mirror, job))
+
+    def _may_be_started(self, job: Job) -> bool:
+        """Whether a run that has begun in this cluster may still start this dependent job."""
+        ancestors = {each.name: each for each in ancestors_of(self._mirror, job)}
+        if any(name in ancestors or name == job.name for name, _ in self._mirror.triggers):
+            return True
+        if any(each.since != state_of(self._mirror, name).adopted for name, each in ancestors.items()):
+            return True
+        runs = (self._mirror.executions.get(name, {}) for name in ancestors)
+        return any(execution.value.state.may_have_run for of_job in runs for execution in of_job.values())
+
+    # ---- The steps at the old schedulers.
+
+    async def _carry_out(self, batch: _Batch, subjects: Sequence[MigratingJob]) -> None:
+        try:
+            requests = (DriverRequest(batch.operation, tuple(subjects), node) for node in batch.nodes)
+            results: dict[str, dict[str, CutoverResult]] = {subject.job.name: {} for subject in subjects}
+            for node, response in zip(batch.nodes, await asyncio.gather(*map(self._send, requests)), strict=True):
+                for result in response.switched:
+                    results[result.job][node] = result
+            ended = await asyncio.gather(*(self._apply_results(each, results[each.job.name]) for each in subjects))
+            self._busy.difference_update(s.job.name for s, done in zip(subjects, ended, strict=True) if done)
+            subjects = [subject for subject, done in zip(subjects, ended, strict=True) if not done]
+            if subjects:
+                await asyncio.sleep(RETRY_DELAY_SECONDS)
+        finally:
+            self._busy.difference_update(subject.job.name for subject in subjects)
+
+    async def _apply_results(self, subject: MigratingJob, results: dict[str, CutoverResult]) -> bool:
+        """Take the step that the nodes' results allow. Return False if the request must be repeated."""
+        job, combined = subject.job, cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
+        if combined.refused:
+            log.warning("can't switch the job: %s", combined.refused, extra={"job": job.name})
+            return await _try_write(self._migrations.cancel_cutover(job, combined.refused))
+        if combined.waiting:
+            await _try_write(self._migrations.record_wait_reason(job, combined.waiting))
+            return False
+        if not job.awaits_cutover:
+            return await _try_write(self._migrations.begin_cutover(job, list(combined.cutover_times)))
+        # This cluster has already decided the fires up to `since`, so the cutover can't lie before that time.
+        cutover_times = {node: max(cut, subject.since) for node, cut in combined.cutover_times.items()}
+        if max(cutover_times.values()) >= self._now():
+            await _try_write(self._migrations.record_wait_reason(job, "the old scheduler's clock is ahead"))
+            return False
+        return await _try_write(self._migrations.finish_cutover(job, cutover_times))
+
+
+async def _try_write(write: Coroutine[Any, Any, None]) -> bool:
+    """Return whether a write has succeeded. If not, the next round repeats it."""
+    try:
+        await write
+    except (StoreError, JobError) as error:
+        log.warning("can't record a step of a switch, trying again: %s", error)
+        return False
+    return True

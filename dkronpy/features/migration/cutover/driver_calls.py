@@ -1,0 +1,79 @@
+"""Passes a request about migrated jobs to the drivers of their old schedulers (cron, systemd and so on).
+
+This code runs in a child process of the agent, which logs the process's standard error."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from dkronpy.features.migration.model.migration import (
+    DriverOperation,
+    DriverRequest,
+    DriverResponse,
+    MigratingJob,
+    Observation,
+    OldScheduler,
+    build_failure_response,
+)
+from dkronpy.features.migration.sources.contract import load_driver
+
+MAX_RESPONSE_BYTES: Final = 16 << 20
+"""The approximate limit for the runs in one response. The next request gets the remaining runs."""
+
+
+def handle_request(request: DriverRequest) -> DriverResponse:
+    """Return a result for each job of the request, in the same order."""
+    by_scheduler: dict[OldScheduler, list[MigratingJob]] = {}
+    for subject in request.subjects:
+        by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
+    parts = [_call_driver(kind, replace(request, subjects=tuple(subjects))) for kind, subjects in by_scheduler.items()]
+    position = {subject.job.name: index for index, subject in enumerate(request.subjects)}
+    observations = sorted((each for part in parts for each in part.observations), key=lambda each: position[each.job])
+    switched = sorted((each for part in parts for each in part.switched), key=lambda each: position[each.job])
+    return DriverResponse(_fit_into_response(observations), tuple(switched))
+
+
+def _call_driver(scheduler: OldScheduler, request: DriverRequest) -> DriverResponse:
+    """Return one driver's response. If the driver fails, only its own jobs are affected."""
+    subjects, active = request.subjects, request.errand in (DriverOperation.CHECK_RESUME, DriverOperation.RESUME)
+    try:
+        driver = load_driver(scheduler)
+        if request.errand is DriverOperation.OBSERVE:
+            response = DriverResponse(observations=tuple(driver.observe(subjects)))
+        elif request.errand in (DriverOperation.STOP, DriverOperation.RESUME):
+            response = DriverResponse(switched=tuple(driver.cut_over(subjects, active=active)))
+        else:
+            response = DriverResponse(switched=tuple(driver.check_cutover(subjects, active=active)))
+        msgspec.json.encode(response)  # fails on text that is not Unicode
+    except Exception as error:  # noqa: BLE001 -- the agent logs it
+        traceback.print_exc()
+        reason = f"the driver for {scheduler} has failed ({error!a:.200}): see the log of node {request.node}"
+        return build_failure_response(request, reason)
+    return response
+
+
+def _fit_into_response(observations: Sequence[Observation]) -> tuple[Observation, ...]:
+    """Shorten the periods of the largest observations, so that all fit into `MAX_RESPONSE_BYTES`."""
+    sizes = {each.job: len(msgspec.json.encode(each.runs)) for each in observations}
+    free_bytes, shares = MAX_RESPONSE_BYTES, dict[str, int]()
+    for job in sorted(sizes, key=sizes.__getitem__):
+        shares[job] = min(sizes[job], free_bytes // (len(sizes) - len(shares)))
+        free_bytes -= shares[job]
+    return tuple(
+        each if shares[each.job] == sizes[each.job] else _truncate(each, shares[each.job]) for each in observations
+    )
+
+
+def _truncate(observation: Observation, free_bytes: int) -> Observation:
+    """Return the observation up to the run that fills this many bytes."""
+    for run in observation.runs:
+        free_bytes -= len(msgspec.json.encode(run))
+        if free_bytes <= 0:
+            runs = tuple(each for each in observation.runs if each.started <= run.started)
+            return replace(observation, until=run.started, runs=runs)
+    return observation

@@ -1,0 +1,112 @@
+"""Sends the leader's requests about migrated jobs to the nodes that can reach the jobs' old schedulers."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+from dkronpy.cluster.leader.migration_requests import (
+    NodeRefusedError,
+    NodeTooOldError,
+    NoResponseError,
+    PendingNodeRequests,
+)
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.planner.placement.targeting import capable_members, expected_members
+from dkronpy.features.migration.model.migration import (
+    Counterpart,
+    CutoverResult,
+    DriverOperation,
+    DriverRequest,
+    DriverResponse,
+    MigratingJob,
+    Observation,
+    OldScheduler,
+    build_failure_response,
+)
+
+SendDriverRequest: TypeAlias = Callable[[DriverRequest], Awaitable[DriverResponse]]
+"""Sends a request to its node ("" means this server). Failures are reported in the response, not raised."""
+
+MAX_REQUEST_BYTES: Final = 8 << 20
+"""A larger request is split in two."""
+MANUAL_ALTERNATIVE_HINT: Final = "`dkron compare --log` and `dkron take --by-hand` work without that"
+
+
+def nodes_to_ask(job: Job, counterpart: Counterpart, members: Sequence[Member]) -> list[str]:
+    """Return the nodes that reach a job's old schedulers, including nodes that are down. "" means this server."""
+    if counterpart.nodes:
+        return list(counterpart.nodes if counterpart.is_per_machine else counterpart.nodes[:1])
+    if counterpart.scheduler is OldScheduler.DKRON:
+        return [""]
+    tagged = expected_members(job.tags, capable_members(job, members))
+    if counterpart.is_per_machine:
+        return [member.name for member in tagged]
+    return [member.name for member in sorted(tagged, key=lambda member: not member.is_alive)[:1]]
+
+
+class DriverClient:
+    """Sends requests over the nodes' connections to the leader."""
+
+    def __init__(self, requests: PendingNodeRequests, leader_name: str) -> None:
+        self._requests = requests
+        self._leader_name = leader_name
+
+    async def send(self, request: DriverRequest) -> DriverResponse:
+        """Return a result for each job of the request, in the same order."""
+        response = await self._send_in_parts(replace(request, node=request.node or self._leader_name))
+        if request.errand is not DriverOperation.OBSERVE:
+            return response
+        pairs = zip(request.subjects, response.observations, strict=True)
+        return DriverResponse(
+            tuple(_with_node_name(observation, subject, request.node) for subject, observation in pairs)
+        )
+
+    async def _send_in_parts(self, request: DriverRequest) -> DriverResponse:
+        data, subjects = msgspec.json.encode(request), request.subjects
+        if len(data) > MAX_REQUEST_BYTES and (half := len(subjects) // 2):
+            first = await self._send_in_parts(replace(request, subjects=subjects[:half]))
+            second = await self._send_in_parts(replace(request, subjects=subjects[half:]))
+            return DriverResponse(first.observations + second.observations, first.switched + second.switched)
+        changes = request.errand in (DriverOperation.STOP, DriverOperation.RESUME)
+        # A refusal promises that nothing has changed, but an earlier attempt may have stopped or resumed the old job.
+        build_response = build_failure_response if changes else _build_refusal
+        try:
+            return _decode_response(await self._requests.request(request.node, data, changes=changes), request)
+        except NodeRefusedError as error:
+            return build_response(request, f"{error}; {MANUAL_ALTERNATIVE_HINT}")
+        except NodeTooOldError as error:
+            return build_response(request, str(error))
+        except NoResponseError as error:
+            return build_failure_response(request, str(error))
+
+
+def _decode_response(data: bytes, request: DriverRequest) -> DriverResponse:
+    """Decode a node's response, and reject it if it is about other jobs than the request."""
+    try:
+        response = msgspec.json.decode(data, type=DriverResponse)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise NoResponseError(f"the answer of node {request.node} can't be read: {error}") from error
+    results = response.observations if request.errand is DriverOperation.OBSERVE else response.switched
+    if [result.job for result in results] != [subject.job.name for subject in request.subjects]:
+        raise NoResponseError(f"the answer of node {request.node} is about other jobs than the question")
+    return response
+
+
+def _build_refusal(request: DriverRequest, reason: str) -> DriverResponse:
+    if request.errand is DriverOperation.OBSERVE:
+        return build_failure_response(request, reason)
+    return DriverResponse(
+        switched=tuple(CutoverResult(subject.job.name, refused=reason) for subject in request.subjects)
+    )
+
+
+def _with_node_name(observation: Observation, subject: MigratingJob, node: str) -> Observation:
+    """Set the observation's node name, which drivers don't know, if each machine has a scheduler of its own."""
+    if not subject.counterpart.is_per_machine:
+        return replace(observation, node="")
+    return replace(observation, node=node, runs=tuple(replace(run, node=node) for run in observation.runs))

@@ -1,0 +1,67 @@
+"""Decides whether each imported job runs in this cluster, or is a shadow: a job that starts no runs, and is compared
+with its counterpart in the old scheduler."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.client import Client, Job
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+
+_UNWATCHED_CHANGE: Final = ImportChange(
+    ChangeKind.UNWATCHED,
+    "the cluster can't watch what the old scheduler does: compare it with `dkron execution list` yourself",
+)
+
+
+class ShadowAssigner:
+    """Makes new jobs shadows if `shadow` is set, and leaves the server's `stored` jobs running where they are.
+    `old_nodes` names the nodes on whose machines the old schedulers run."""
+
+    def __init__(self, client: Client, stored: Mapping[str, Job], *, shadow: bool, old_nodes: Sequence[str]) -> None:
+        self._stored = stored
+        self._shadow = shadow
+        self._old_nodes = tuple(dict.fromkeys(old_nodes))
+        self.cut_over_jobs: Final = _fetch_cut_over_jobs(client, stored)
+        """The names of the jobs that were cut over to this cluster, and are therefore stopped in the old scheduler."""
+
+    def assign(self, job: ImportedJob) -> ImportedJob:
+        """Return the job as it is to be written. Only a shadow that is to be compared keeps its counterpart."""
+        if job.problem:
+            return job
+        document = {**job.document, **self._shadow_fields(job)}
+        counterpart, changes = None, job.changes
+        if self._shadow and document.get("shadow"):
+            if job.counterpart is None:
+                changes = (*changes, _UNWATCHED_CHANGE)
+            else:
+                counterpart = msgspec.structs.replace(job.counterpart, nodes=self._old_nodes or job.counterpart.nodes)
+        return dataclasses.replace(job, document=document, counterpart=counterpart, changes=changes)
+
+    def _shadow_fields(self, job: ImportedJob) -> Json:
+        """Return the fields that say where the job runs, as far as the source doesn't decide them."""
+        stored = self._stored.get(job.name)
+        if stored is None or (self._shadow and _is_only_recorded(stored, job)):
+            return {"shadow": True} if self._shadow else {}
+        if job.name in self.cut_over_jobs and job.document.get("disabled"):
+            # The source only shows the job as disabled because the cutover has stopped it there.
+            return {"shadow": False, "disabled": stored["disabled"]}
+        return {"shadow": stored.get("shadow", False)}
+
+
+def _fetch_cut_over_jobs(client: Client, stored: Mapping[str, Job]) -> frozenset[str]:
+    if not any("shadow" in job for job in stored.values()):  # a server of an earlier release would ignore the filters
+        return frozenset()
+    return frozenset(job["name"] for job in client.jobs({"counterpart": "true", "shadow": "false"}))
+
+
+def _is_only_recorded(stored: Job, job: ImportedJob) -> bool:
+    """Whether the old scheduler still runs the job, and `dkron record` reports its runs."""
+    return stored["executor"] == EXTERNAL_EXECUTOR != job.document.get("executor")

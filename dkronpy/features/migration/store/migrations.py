@@ -1,0 +1,243 @@
+"""Writes the records of jobs that are migrated from other schedulers, for the API and the leader.
+
+A job's counterpart is the same job in the old scheduler, which runs it while `Job.shadow` is true. A cutover moves the
+job to the other side; `model/cutover_rules.py` explains its steps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.units import TimeNs
+from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
+from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
+from dkronpy.features.migration.model.migration import Counterpart, Cutover, Migration
+from dkronpy.storage.catalog.job_names import ancestors_of
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writing import (
+    JobNotFoundError,
+    OwnedByDirectoryError,
+    WriteHooks,
+    Writer,
+    WrongSchedulerError,
+    guard_unchanged,
+)
+from dkronpy.storage.store.contract import Delete, Operation, Put
+
+_Update = tuple[Sequence[Job], Migration]
+"""The new revisions of a job and its new migration, which are committed together."""
+
+
+def get_migration(mirror: Mirror, name: str) -> Migration | None:
+    """Return the job's migration, or None."""
+    job, migration = mirror.jobs.get(name), mirror.table(MIGRATIONS).get(name)
+    # Earlier releases leave the record behind when they delete a job. It must not apply to a new job of that name.
+    return None if job is None or migration is None or migration.value.since < job.value.created else migration.value
+
+
+def migrating_jobs(mirror: Mirror) -> Iterator[tuple[Job, Migration]]:
+    """Yield the jobs that have a counterpart."""
+    for name in sorted(mirror.table(MIGRATIONS)):
+        if (migration := get_migration(mirror, name)) is not None:
+            yield mirror.jobs[name].value, migration
+
+
+def root_ancestors(mirror: Mirror, job: Job) -> list[Job]:
+    """Return the job's ancestors that have no parents."""
+    return [ancestor for ancestor in ancestors_of(mirror, job) if not ancestor.parents]
+
+
+class MigrationWriteHooks(WriteHooks):
+    def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
+        """Reject an edit or a deletion that would let the job run on both sides or on neither."""
+        if (migration := get_migration(mirror, old.name)) is None:
+            return
+        if old.awaits_cutover and migration.switch is not None:
+            raise _cutover_in_progress_error(old)
+        if new is not None and new.shadow != old.shadow:
+            if old.shadow:
+                text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
+            else:
+                text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
+            raise WrongSchedulerError(
+                "shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first"
+            )
+
+
+def _cutover_in_progress_error(job: Job) -> WrongSchedulerError:
+    command = "take" if job.shadow else "give-back"
+    return WrongSchedulerError(
+        "", f"job {job.name!r} is being switched: dkron {command} {job.name} waits until that is done"
+    )
+
+
+class MigrationWriter(Writer):
+    async def set_counterpart(self, name: str, counterpart: Counterpart | None, *, by: str) -> None:
+        """Set the job's counterpart, or remove it. A different counterpart restarts the comparison. Raises JobError."""
+
+        def make(_: Migration | None) -> Migration | None:
+            job, old = self._job(name), get_migration(self._mirror, name)
+            if old is not None and old.counterpart == counterpart:
+                return old
+            if old is not None and old.switch is not None:
+                raise _cutover_in_progress_error(job)
+            if counterpart is None:
+                return None
+            return Migration(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut)
+
+        def audit(_old: Migration | None, _new: Migration | None) -> Put:
+            return self._audit(by, AuditAction.CHANGED, ObjectKind.JOB, name, detail="counterpart")
+
+        _, migration = await self._update(MIGRATIONS, name, make, audit)
+        if migration is None:
+            await self._store.commit([], [Delete(self._keys.of(COMPARISONS)(name))])
+
+    # ---- Requests from users. These methods raise JobError.
+
+    async def request_cutover(self, name: str, *, shadow: bool, by: str, by_hand: bool) -> None:
+        """Request a cutover, unless the job is already on the requested side. With `by_hand`, the fires wait at once,
+        and the user completes the cutover instead of the leader."""
+
+        def change(job: Job, migration: Migration) -> _Update:
+            if job.shadow == shadow:
+                if migration.switch is not None:
+                    raise _cutover_in_progress_error(job)
+                if not shadow and not migration.cut:
+                    raise WrongSchedulerError(
+                        "", f"job {name!r} runs on both sides: to keep only this one, stop it there"
+                    )
+                return (), migration
+            if job.source:
+                raise OwnedByDirectoryError.job(job)
+            cutover = migration.switch or Cutover(self._now(), by)
+            if not by_hand:
+                return (), replace(migration, switch=cutover, failure="")
+            edits = () if job.awaits_cutover else (build_waiting_revision(job, self._now()),)
+            return edits, replace(migration, switch=replace(cutover, by_hand=True, waiting=""), failure="")
+
+        await self._change(name, change, by)
+
+    async def end_manual_cutover(self, name: str, cutover_time: TimeNs | None, *, by: str) -> None:
+        """End a manual cutover at the time that the user reports, or cancel it if the time is None."""
+
+        def change(job: Job, migration: Migration) -> _Update:
+            cutover = migration.switch
+            if cutover is None:
+                raise WrongSchedulerError("", f"job {name!r} is not being switched")
+            if not cutover.by_hand and (job.awaits_cutover or cutover_time is not None):
+                raise WrongSchedulerError(
+                    "", f"the leader is switching job {name!r}: take that over with --by-hand first"
+                )
+            if not job.awaits_cutover:
+                return (), replace(migration, switch=None)
+            if cutover_time is not None and cutover_time < job.since:
+                raise WrongSchedulerError(
+                    "at", "is before the fires began to wait: leave it out, and backfill what did not run"
+                )
+            return self._end_cutover(job, migration, {} if cutover_time is None else {"": cutover_time})
+
+        await self._change(name, change, by)
+
+    # ---- The leader's steps. They write nothing if the stored job no longer equals `expected`.
+
+    async def begin_cutover(self, expected: Job, nodes: Sequence[str]) -> None:
+        """Let the job's fires wait until these nodes have stopped or resumed the old job."""
+        await self._advance(
+            expected,
+            lambda job, migration, cutover: (
+                (build_waiting_revision(job, self._now()),),
+                replace(migration, switch=replace(cutover, nodes=tuple(nodes), waiting="")),
+            ),
+        )
+
+    async def record_wait_reason(self, expected: Job, waiting: str) -> None:
+        await self._advance(
+            expected, lambda _, migration, cutover: ((), replace(migration, switch=replace(cutover, waiting=waiting)))
+        )
+
+    async def finish_cutover(self, expected: Job, cutover_times: Mapping[str, TimeNs]) -> None:
+        """Move the job to the other side, given the cutover time of each node."""
+        await self._advance(expected, lambda job, migration, _: self._end_cutover(job, migration, cutover_times))
+
+    async def cancel_cutover(self, expected: Job, failure: str) -> None:
+        """Leave the job on its side, which also gets the fires that have waited."""
+
+        def change(job: Job, migration: Migration, _: Cutover) -> _Update:
+            edits = build_final_revisions(job, {}, self._now()) if job.awaits_cutover else ()
+            return edits, replace(migration, switch=None, failure=failure)
+
+        await self._advance(expected, change)
+
+    async def follow_parents(self, expected: Job, *, by: str) -> None:
+        """Move a dependent job to the other side, where its parents are."""
+
+        def change(job: Job, migration: Migration) -> _Update:
+            if job != expected:
+                return (), migration
+            return self._end_cutover(job, migration, {"": self._now()})
+
+        await self._change(expected.name, change, by)
+
+    async def _advance(self, expected: Job, change: Callable[[Job, Migration, Cutover], _Update]) -> None:
+        def unless_changed(job: Job, migration: Migration) -> _Update:
+            cutover = migration.switch
+            if job != expected or cutover is None or cutover.by_hand:
+                return (), migration
+            return change(job, migration, cutover)
+
+        await self._change(expected.name, unless_changed)
+
+    def _end_cutover(self, job: Job, migration: Migration, cutover_times: Mapping[str, TimeNs]) -> _Update:
+        latest = max(cutover_times.values(), default=migration.cut)
+        return build_final_revisions(job, cutover_times, self._now()), replace(migration, switch=None, cut=latest)
+
+    async def _change(self, name: str, change: Callable[[Job, Migration], _Update], by: str = "") -> None:
+        """Commit the update that `change` returns. `by` defaults to the user who requested the cutover."""
+        keys, mirror = self._keys, self._mirror
+        while True:
+            job, migration = self._job(name), get_migration(mirror, name)
+            if migration is None:
+                raise WrongSchedulerError(
+                    "", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow"
+                )
+            edits, new = change(job, migration)
+            if not edits and new == migration:
+                # The in-memory mirror may lag, so only the store can confirm that there is nothing to change.
+                if await self._confirm_unchanged(keys.of(MIGRATIONS)(name), mirror.table(MIGRATIONS)[name]):
+                    return
+                continue
+            author = by or ("" if migration.switch is None else migration.switch.by)
+            operations: list[Operation] = [Put(keys.of(MIGRATIONS)(name), encode(new))]
+            if edits:
+                operations += self._put_revisions(edits, author)
+            if event := _describe_for_audit(job, migration, edits[-1] if edits else job, new):
+                action, detail = event
+                operations.append(self._audit(author, action, ObjectKind.JOB, name, detail=detail))
+            guards = [
+                guard_unchanged(keys.job(name), mirror.jobs[name]),
+                guard_unchanged(keys.of(MIGRATIONS)(name), mirror.table(MIGRATIONS)[name]),
+            ]
+            if await self._commit(guards, operations) is not None:
+                return
+
+    def _job(self, name: str) -> Job:
+        if name not in self._mirror.jobs:
+            raise JobNotFoundError(name)
+        return self._mirror.jobs[name].value
+
+
+def _describe_for_audit(job: Job, migration: Migration, new_job: Job, new: Migration) -> tuple[AuditAction, str] | None:
+    """Return what the audit log says about a change."""
+    scheduler = migration.counterpart.scheduler
+    if new_job.shadow != job.shadow:
+        return AuditAction.SWITCHED, f"{'given back to' if new_job.shadow else 'taken from'} {scheduler}"
+    if new.switch is None:
+        return AuditAction.SWITCHED, f"called off: {new.failure}" if new.failure else "called off"
+    if migration.switch is None or new.switch.by_hand != migration.switch.by_hand:
+        way = f"take it from {scheduler}" if job.shadow else f"give it back to {scheduler}"
+        return AuditAction.SWITCHED, f"asked to {way}{' by hand' if new.switch.by_hand else ''}"
+    return None

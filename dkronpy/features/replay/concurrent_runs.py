@@ -1,0 +1,118 @@
+"""Works out which recorded runs were queued or in flight at a past moment, for `dkron replay`."""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from enum import Enum, auto
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
+from dkronpy.core.values.units import TimeNs
+from dkronpy.features.replay.recording import RecordedJob, RecordedRun
+from dkronpy.features.replay.scenarios import SCENARIO_NODE
+
+
+class OverlapEstimate(Enum):
+    """How to count runs that began or ended close to that moment. Their order is uncertain: end times come from the
+    nodes' clocks, and decisions that the leader made together have the same time."""
+
+    LIKELY = auto()
+    LEAST = auto()
+    MOST = auto()
+
+
+class ConcurrentRuns:
+    """Follows the recorded runs as time passes."""
+
+    def __init__(self, jobs: Mapping[str, RecordedJob]) -> None:
+        self._jobs = jobs
+        runs = (run for record in jobs.values() for run in record.runs if run.first.attempt or run.waited)
+        self._upcoming = sorted(runs, key=lambda run: -run.decided)
+        self._by_end_time: list[tuple[int, int, RecordedRun, list[tuple[str, str]]]] = []
+        self._active: defaultdict[tuple[str, str], dict[RecordedRun, None]] = defaultdict(dict)
+
+    def active_runs(self, job: Job, now: TimeNs) -> list[RecordedRun]:
+        """Return the runs of the job and of its concurrency groups at `now`, which must not decrease between calls."""
+        while self._upcoming and self._upcoming[-1].decided <= now:
+            run = self._upcoming.pop()
+            groups = self._jobs[run.first.job].definition_at(run.decided).concurrency_groups
+            keys = _keys(run.first.job, {*groups, run.first.concurrency_group} - {""})
+            # The second item is unique, so that the heap never has to compare runs.
+            heapq.heappush(self._by_end_time, (run.ended, len(self._upcoming), run, keys))
+            for key in keys:
+                self._active[key][run] = None
+        while self._by_end_time and self._by_end_time[0][0] < now:
+            _, _, run, keys = heapq.heappop(self._by_end_time)
+            for key in keys:
+                del self._active[key][run]
+        return list({run: None for key in _keys(job.name, job.concurrency_groups) for run in self._active[key]})
+
+    def placeholders_beside(
+        self, run: RecordedRun, job: Job, now: TimeNs, estimate: OverlapEstimate
+    ) -> list[Execution]:
+        """Return placeholders for the other runs that the leader knew when it decided about `run`."""
+        active = self.active_runs(job, now)
+        others = (other for other in active if other is not run and _was_decided_before(other, run, now, estimate))
+        placeholders = [each for other in others if (each := _to_placeholder(other, now, estimate)) is not None]
+        if estimate is not OverlapEstimate.LEAST:
+            return placeholders
+        # Which groups the queued runs of a job wait for is uncertain just after an edit.
+        return [
+            each
+            for each in placeholders
+            if not each.is_waiting
+            or each.job == job.name
+            or len(self._jobs[each.job].possible_definitions(now + 1)) == 1
+        ]
+
+
+def _keys(job: str, groups: Iterable[str]) -> list[tuple[str, str]]:
+    return [("job", job), *(("group", group) for group in groups)]
+
+
+def _was_decided_before(other: RecordedRun, run: RecordedRun, now: TimeNs, estimate: OverlapEstimate) -> bool:
+    """Whether another run was decided before the leader turned to this one."""
+    if other.decided < now:
+        return True
+    if estimate is not OverlapEstimate.LIKELY:
+        return estimate is OverlapEstimate.MOST
+    first, own = other.first, run.first
+    both_scheduled = first.trigger is own.trigger is Trigger.SCHEDULE
+    return (first.fire, first.job) < (own.fire, own.job) if both_scheduled else own.trigger is Trigger.SCHEDULE
+
+
+def _to_placeholder(run: RecordedRun, now: TimeNs, estimate: OverlapEstimate) -> Execution | None:
+    match estimate:
+        case OverlapEstimate.LIKELY:
+            waits, runs = run.surely_started > now, run.ended > now
+        case OverlapEstimate.LEAST:
+            waits, runs = (
+                run.left_queue > now + MAX_CLOCK_SKEW_NS,
+                run.surely_started < now < run.ended - MAX_CLOCK_SKEW_NS,
+            )
+        case OverlapEstimate.MOST:
+            waits, runs = run.waited and run.left_queue >= now, True
+    if waits:
+        return queued_placeholder(run.first)
+    return running_placeholder(run.first) if runs and run.first.attempt else None
+
+
+def queued_placeholder(run: Execution) -> Execution:
+    """Return a placeholder for a queued run. A replay always has a node, so the run can only wait for other runs."""
+    return Execution(run.job, run.group, 0, "", State.QUEUED, Reason.OVERLAP, run.trigger, run.fire, run.decided)
+
+
+def running_placeholder(run: Execution) -> Execution:
+    """Return an execution that keeps a run in flight."""
+    return Execution(
+        run.job,
+        run.group,
+        1,
+        SCENARIO_NODE,
+        State.RUNNING,
+        spool=SCENARIO_NODE,
+        concurrency_group=run.concurrency_group,
+    )

@@ -1,0 +1,142 @@
+"""Calls the planner for `dkron replay`, each time on a fresh scheduler state that recreates one past moment.
+
+A fire is a time at which a job is due. A step is the set of decisions that one call of the planner makes."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.records import Cursor, Pause, TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
+from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.values.units import TimeNs
+
+SCENARIO_NODE: Final = "node"
+"""The one node of every scenario. It has every executor, and the jobs have no tags."""
+_MAX_STEP_RECORDS: Final = 200
+_SINGLE_DECISION_RECORDS: Final = 12
+"""This limit leaves room for a decision or two, so that an overdue fire doesn't bring all later fires with it."""
+_SEEDED_RANDOM: Final = random.Random(0)
+
+
+@dataclass(frozen=True, slots=True)
+class ReplayScenario:
+    """What a leader knew at `now`. `runs` has one execution for each run that was queued or in flight, and
+    `others` the definitions of the other jobs in the queue."""
+
+    job: Job
+    now: TimeNs
+    runs: Sequence[Execution] = ()
+    others: Sequence[Job] = ()
+    limits: Mapping[str, int] = field(default_factory=dict[str, int])
+    pause: Pause | None = None
+    exclusions: Exclusions = field(default_factory=Exclusions)
+
+    def decide(self, recorded: Execution) -> Execution | None:
+        """Decide a recorded fire or trigger again. Return the first execution; None if the job has no such fire."""
+        name, scheduled = self.job.name, recorded.trigger is Trigger.SCHEDULE
+        scheduler = self._build_state(recorded.fire if scheduled else None)
+        scheduler.queue.changed = False  # keeps the planner from starting the queued runs
+        if not scheduled:
+            asked = 0 if recorded.origin is None else recorded.origin.asked
+            scheduler.add_trigger(name, recorded.group, TriggerRecord(recorded.fire, recorded.trigger, asked=asked))
+        step = plan(scheduler, max(self.now, recorded.fire) if scheduled else self.now, _SINGLE_DECISION_RECORDS)
+        if step is None:
+            return None
+        known = {(run.job, run.group) for run in self.runs}
+        added = (run.executions[0] for key, run in step.runs.items() if run is not None and key not in known)
+        return next((run for run in added if run.fire == recorded.fire), None)
+
+    def serve_queue(self, group: int) -> Execution:
+        """Start and drop queued runs. Return the first execution of the job's run with this group."""
+        scheduler = self._build_state(None)
+        for other in self.others:  # the round-robin order is not recorded, so let this job go first
+            scheduler.queue.note_turn(other.name)
+        plan(scheduler, self.now, _MAX_STEP_RECORDS)
+        return next(iter(scheduler.runs[self.job.name, group].executions.values()))
+
+    def retry(self, failed: Execution) -> Execution | None:
+        """End an execution as recorded. Return the attempt that follows it."""
+        scheduler = self._build_state(None)
+        _finish_run(scheduler, [failed], self.now)
+        executions = scheduler.runs[failed.job, failed.group].executions.values()
+        return next((execution for execution in executions if execution.attempt > failed.attempt), None)
+
+    def finish_parent_runs(self, runs: Iterable[Sequence[Execution]]) -> Iterator[Execution]:
+        """End these runs of the job's parents one after the other. Yield the job's runs that they start."""
+        scheduler = self._build_state(None)
+        for executions in runs:
+            parent = Job(executions[0].job)
+            scheduler.adopt(parent)
+            for step in _finish_run(scheduler, executions, max(execution.finished or 0 for execution in executions)):
+                yield from (run for run in step.decided if run.job == self.job.name)
+            for job, group in list(scheduler.runs):
+                scheduler.runs.end_run(scheduler.runs[job, group])
+                if group in scheduler.queue.by_job.get(job, ()):
+                    scheduler.queue.remove(job, group)
+                scheduler.runs.remove_run(job, group)
+
+    def _build_state(self, fire: TimeNs | None) -> SchedulerState:
+        """Return a scheduler state in which the job's fires from `fire` on are due, or no fires if that is None."""
+        jobs = {job.name: replace(job, since=0, created=0, tags={}) for job in (self.job, *self.others)}
+        start = self.now if fire is None else fire
+        snapshot = SchedulerSnapshot(jobs, {}, self.runs, {}, {}, {}, Cursor(start), self.pause, self.limits)
+        scheduler = SchedulerState(snapshot, epoch=1, rng=_SEEDED_RANDOM, now=start)
+        for name in jobs:
+            if fire is None or name != self.job.name:
+                scheduler.timeline.remove(name)
+        scheduler.exclusions = self.exclusions
+        scheduler.members = [
+            Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: ",".join(job.executor for job in jobs.values())})
+        ]
+        scheduler.spools = {SCENARIO_NODE: SCENARIO_NODE}
+        scheduler.update_candidates()
+        return scheduler
+
+
+def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now: TimeNs) -> list[Step]:
+    """Add a run to the scheduler state, and let its last execution end as recorded. Return the steps that follow."""
+    *earlier, last = sorted(executions, key=lambda execution: (execution.attempt, execution.finished or 0))
+    scheduler.add_run(Run([*earlier, replace(last, state=State.RUNNING, spool=SCENARIO_NODE)]))
+    scheduler.inbox.ended.append(
+        ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
+    )
+    step = plan(scheduler, now, _MAX_STEP_RECORDS)
+    return [] if step is None else [step]
+
+
+def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iterator[TimeNs]:
+    """Yield the fires in [start, end] of a job with these definitions, oldest first."""
+    name = definitions[0].name
+    adopted = [job for job in definitions if job.since < start][-1:]
+    jobs, states = {job.name: job for job in adopted}, {job.name: JobState(adopted=job.since) for job in adopted}
+    paused = Pause(1, restored=True)  # a paused cluster decides every fire at once, without nodes
+    scheduler = SchedulerState(
+        SchedulerSnapshot(jobs, states, (), {}, {}, {}, Cursor(start), paused), epoch=1, rng=_SEEDED_RANDOM, now=start
+    )
+
+    def plan_until(now: TimeNs) -> Iterator[TimeNs]:
+        while (step := plan(scheduler, now, _MAX_STEP_RECORDS)) is not None:
+            scheduler.inbox.archived.extend(execution for execution, _ in step.results)
+            yield from (execution.fire for execution in step.decided if start <= execution.fire <= end)
+
+    for job in definitions:
+        if start <= job.since <= end:
+            yield from plan_until(job.since)
+            scheduler.inbox.edits.append((name, Edit(job.since, job=job)))
+            yield from plan_until(job.since)
+    yield from plan_until(end)

@@ -1,0 +1,61 @@
+"""What a joining server does when its etcd ends."""
+
+from __future__ import annotations
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from dkronpy.cluster.replication import member_supervisor
+from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
+from dkronpy.cluster.replication.rules import PeerStatus
+
+
+def joining(complaint: str) -> member_supervisor.MemberSupervisor:
+    """Return a server whose etcd keeps ending with this complaint, and to which no other server answers."""
+
+    async def nothing(*_, **__) -> None:
+        pass
+
+    process = SimpleNamespace(
+        running=False, has_crashed=lambda: True, why_ended=lambda: complaint, trim_log=lambda: None
+    )
+    here = SimpleNamespace(
+        settings=SimpleNamespace(etcd_quota=1 << 30),
+        membership=Membership(StoreStage.MEMBER),
+        me=PeerStatus("s3", StoreStage.MEMBER),
+        directory=SimpleNamespace(has_etcd_data=lambda: False),
+        etcd=SimpleNamespace(process=process, program=nothing, start=nothing, renew_certificate=lambda _: None),
+        survey=SimpleNamespace(others=[]),
+        fellows=[],
+        members=[],
+        quorum=False,
+        roll_call=nothing,
+        pause=nothing,
+        report=lambda _: None,
+        etcd_down="",
+        caught_up=0.0,
+        warn=lambda *_: None,
+    )
+    return member_supervisor.MemberSupervisor(here, None, lambda _: None, lambda: None, lambda: None)
+
+
+async def test_asks_again_if_its_seat_was_taken_back() -> None:
+    server = joining("server error: the member has been permanently removed from the cluster")
+    assert "seat was taken back" in await server.run()
+
+
+async def test_asks_again_if_the_members_have_changed() -> None:
+    server = joining("discovery failed: error validating peerURLs {…}: member count is unequal")
+    assert "other members than it expected" in await server.run()
+
+
+async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
+    with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match=r"can't join.*panic")):
+        await joining("panic").run()
+
+
+def test_the_time_before_it_had_its_seat_is_no_lag() -> None:
+    seated = time.monotonic()
+    assert joining("")._context.caught_up_at >= seated
