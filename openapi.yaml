@@ -9716,11 +9716,11 @@ components:
         effects:
           type: object
           properties:
-            added: {type: integer}
-            removed: {type: integer}
+            added: {type: integer, description: The run is new.}
+            removed: {type: integer, description: The run no longer takes place.}
             moved: {type: integer, description: The run is due at another time.}
             elsewhere: {type: integer, description: 'A node that the run could use is away, and other nodes take its place.'}
-            fewer_nodes: {type: integer}
+            fewer_nodes: {type: integer, description: The run gets fewer nodes.}
             waiting: {type: integer, description: The run starts when a node is back.}
             no_node: {type: integer, description: 'The run gets no node in time, so it doesn''t start.'}
           description: The sums of all jobs.
@@ -9775,11 +9775,11 @@ components:
         effects:
           type: object
           properties:
-            added: {type: integer}
-            removed: {type: integer}
+            added: {type: integer, description: The run is new.}
+            removed: {type: integer, description: The run no longer takes place.}
             moved: {type: integer, description: The run is due at another time.}
             elsewhere: {type: integer, description: 'A node that the run could use is away, and other nodes take its place.'}
-            fewer_nodes: {type: integer}
+            fewer_nodes: {type: integer, description: The run gets fewer nodes.}
             waiting: {type: integer, description: The run starts when a node is back.}
             no_node: {type: integer, description: 'The run gets no node in time, so it doesn''t start.'}
           description: The number of runs that each effect concerns.

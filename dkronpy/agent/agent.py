@@ -401,7 +401,8 @@ class Agent:
         self._systemd.notify_stopping()
 
     def _build_rpc_app(self) -> web.Application:
-        keys, name = self._gossip.keys, self.settings.node_name
+        keys = self._gossip.keys
+        name = self.settings.node_name
         app = rpc.build_rpc_app(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))

@@ -29,7 +29,8 @@ class NodeDiagnostics:
 
     def _build_checks(self) -> list[NodeCheck]:
         # Each check has the titles of its alarm: for one node, for several nodes, and after the repair.
-        node, certificates = self._node, self._certificates
+        node = self._node
+        certificates = self._certificates
         return [
             NodeCheck(
                 name="certificates",

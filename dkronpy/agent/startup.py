@@ -208,7 +208,8 @@ async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float)
     configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, HostPort)]
     searches = [ProviderSearch(lookup) for lookup in settings.lookups]
     clock = asyncio.get_running_loop().time
-    attempts, counted_at = 0, float("-inf")
+    attempts = 0
+    counted_at = float("-inf")
     backoff = Backoff(_FIRST_JOIN_DELAY_SECONDS, interval)
     while True:
         results = await asyncio.gather(*(search.find_endpoints() for search in searches))
@@ -217,7 +218,8 @@ async def _retry_join(gossip: GossipJoiner, settings: Settings, interval: float)
         if await gossip.join([*configured, *discovered]) and sum(member.is_alive for member in gossip.members()) > 1:
             return
         if clock() - counted_at >= interval:
-            attempts, counted_at = attempts + 1, clock()
+            attempts = attempts + 1
+            counted_at = clock()
         if attempts == settings.retry_max:
             raise StartError(f"could not join any node in {attempts} attempts: check retry-join and the network")
         await asyncio.sleep(backoff.next_delay())

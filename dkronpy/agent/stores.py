@@ -33,7 +33,8 @@ def _import_backend(module: str, purpose: str, extra: str) -> Any:
 
 def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
-    backend, directory = settings.backend, DataDirectory(settings.data_dir)
+    backend = settings.backend
+    directory = DataDirectory(settings.data_dir)
     # An embedded store that several servers share is an etcd process on each of them.
     if read_membership(settings).stage is StoreStage.MEMBER:
         return import_module("dkronpy.storage.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))

@@ -74,7 +74,8 @@ class ClusterZoneKeeper:
 
     async def run(self) -> None:
         """Keep the stored zone up to date until cancelled."""
-        mirror, logged = self._mirror, ""
+        mirror = self._mirror
+        logged = ""
         await mirror.loaded.wait()
         while True:
             revision = mirror.revision
@@ -98,7 +99,9 @@ class ClusterZoneKeeper:
     async def update_record(self) -> None:
         """Store the leader's zone if the cluster has none. With a single server, the stored zone follows that server's
         host. It is pinned once there is another server. Raises StoreError."""
-        record, epoch, own_zone = self._mirror.zone, self._mirror.epoch, local_zone()
+        record = self._mirror.zone
+        epoch = self._mirror.epoch
+        own_zone = local_zone()
         if record is None and epoch is not None and epoch.value.node == self._name:
             await self._zones.initialize(own_zone, server=self._name)
             record = self._mirror.zone

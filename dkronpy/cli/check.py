@@ -96,7 +96,8 @@ def _check_cluster(context: CommandContext) -> int:
         overview = context.client.overview()
     except (ClientError, CommandError) as error:
         return _report(context, CheckStatus.UNKNOWN, _CLUSTER_LABEL, sanitize(str(error)))
-    leader, issues = overview["leader"], overview["issues"]
+    leader = overview["leader"]
+    issues = overview["issues"]
     alarms: list[dict[str, str]] = overview.get("alarms", [])
     broken: int = overview["jobs"].get("in_outage", 0)
     remarks = [f"{leader} leads" if leader else "no server leads", *map(sanitize, issues)]
@@ -165,7 +166,8 @@ def _report_run(
     # A failed run already explains the outage, so it is only mentioned after a success or if a parent blocks the job.
     if problem_remark and (result is CheckStatus.OK or job.get("blocked_by")):
         outdated = job.get("check") and problem_status is CheckStatus.CRITICAL
-        result, remark = worst_status((result, CheckStatus.UNKNOWN if outdated else problem_status)), problem_remark
+        result = worst_status((result, CheckStatus.UNKNOWN if outdated else problem_status))
+        remark = problem_remark
     age_statuses = [
         status
         for status, limit in ((CheckStatus.WARNING, arguments.warning), (CheckStatus.CRITICAL, arguments.critical))
@@ -187,7 +189,8 @@ def _format_performance_data(newest: Execution, age: float, arguments: argparse.
     """Return the run's metrics as Nagios performance data, followed by the data that the job's own plugin printed."""
     limits = ";".join("" if limit is None else f"{limit:g}" for limit in (arguments.warning, arguments.critical))
     data = [f"age={age:.0f}s;{limits};0"]
-    started, finished = newest["started_at"], newest["finished_at"]
+    started = newest["started_at"]
+    finished = newest["finished_at"]
     if started and finished:
         took = datetime.fromisoformat(finished) - datetime.fromisoformat(started)
         data.append(f"duration={took.total_seconds():.3f}s;;;0")

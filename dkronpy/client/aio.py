@@ -596,7 +596,8 @@ class AsyncClient:
 
     async def output(self, job: str, execution: str, offset: int = 0) -> AsyncGenerator[Chunk,]:
         """Yield an execution's stored output from byte `offset`, or from the first byte after it that is still kept."""
-        position, size = (offset, offset + 1)
+        position = offset
+        size = offset + 1
         while position < size:
             query = {"offset": str(position)}
             async with self._http.stream(f"{_execution_path(job, execution)}/output", query, "*/*") as stream:

@@ -40,7 +40,8 @@ class AsyncTransport:
 
     async def close(self) -> None:
         """Close the connections. The next request opens a new one."""
-        session, self._session = self._session, None
+        session = self._session
+        self._session = None
         if session is not None:
             await session.close()
 

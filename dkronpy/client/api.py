@@ -594,7 +594,8 @@ class Client:
 
     def output(self, job: str, execution: str, offset: int = 0) -> Iterator[Chunk]:
         """Yield an execution's stored output from byte `offset`, or from the first byte after it that is still kept."""
-        position, size = offset, offset + 1
+        position = offset
+        size = offset + 1
         while position < size:  # a response ends at a gap in the stored output
             query = {"offset": str(position)}
             with self._http.stream(f"{_execution_path(job, execution)}/output", query, "*/*") as stream:

@@ -99,7 +99,10 @@ class _ResponseHeaders(dict[str, str]):
 
 def _read_response(file: BufferedReader) -> Response:
     """Read a response up to its body."""
-    version, status, reason, headers = "", 100, "", _ResponseHeaders()
+    version = ""
+    status = 100
+    reason = ""
+    headers = _ResponseHeaders()
     while status < 200:  # an interim response may come first
         status_line = _read_line(file)
         if not status_line:
@@ -108,7 +111,8 @@ def _read_response(file: BufferedReader) -> Response:
         code, _, reason = rest.partition(" ")
         if not version.startswith("HTTP/1.") or not (code.isdecimal() and len(code) == 3):
             raise BrokenResponse(f"not an HTTP response: {status_line[:80]!r}")
-        status, headers = int(code), _ResponseHeaders()
+        status = int(code)
+        headers = _ResponseHeaders()
         while line := _read_line(file):
             name, _, value = line.partition(":")
             headers[name.strip().lower()] = value.strip()

@@ -41,7 +41,8 @@ class Waiting:
     def answered(self) -> float:
         """Record that the server has answered, but the awaited event has not happened yet."""
         self._last_response = monotonic()
-        pause, self._pause = self._pause, min(self._pause * 1.5, _MAX_POLL_SECONDS)
+        pause = self._pause
+        self._pause = min(self._pause * 1.5, _MAX_POLL_SECONDS)
         return self._limit_to_deadline(pause)
 
     def failed(self, error: Unreachable | Unavailable) -> float:

@@ -125,7 +125,8 @@ class Nats(Publisher[NatsOptions]):
 
     async def _publish(self, client: Client) -> str:
         options = self.options
-        message, headers = options.message.encode(), dict(options.headers) or None
+        message = options.message.encode()
+        headers = dict(options.headers) or None
         if options.jetstream:
             stored = await client.jetstream().publish(options.subject, message, _NO_TIMEOUT_SECONDS, headers=headers)
             return f"sent to subject {options.subject}: stream {stored.stream}, sequence {stored.seq}"

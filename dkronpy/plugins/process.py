@@ -17,7 +17,8 @@ async def work(task: Task, output: BinaryIO | None = None) -> str:
     """Run the task, and return the text that the plug-in returns. The plug-in's prints go to this process's standard
     error. Raises Failed with the plug-in's own message, which may contain secrets."""
     files: list[int] = [] if output is None else [output.fileno()]
-    request, env = msgspec.msgpack.encode(task), strip_own_settings(os.environ)
+    request = msgspec.msgpack.encode(task)
+    env = strip_own_settings(os.environ)
     try:
         async with asyncio.timeout(task.timeout):
             process = await run_child("dkronpy.plugins", task.kind, task.name, stdin=request, pass_fds=files, env=env)

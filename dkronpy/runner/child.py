@@ -47,8 +47,10 @@ async def run_child(module: str, *arguments: str, stdin: bytes, **options: Any) 
 
 async def _read_outputs(process: subprocess.Popen[Any]) -> tuple[bytes, bytes]:
     """Read the process's standard output to the end, and also its standard error if that is a pipe."""
-    loop, closed = asyncio.get_running_loop(), asyncio.Semaphore(0)
-    output, errors = bytearray(), bytearray()
+    loop = asyncio.get_running_loop()
+    closed = asyncio.Semaphore(0)
+    output = bytearray()
+    errors = bytearray()
     pipes = {pipe.fileno(): buffer for pipe, buffer in ((process.stdout, output), (process.stderr, errors)) if pipe}
 
     def read(pipe: int) -> None:

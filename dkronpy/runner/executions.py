@@ -258,7 +258,8 @@ class ExecutionManager(ExecutionListener):
         inline = len(output.inline_data) == output.size
         data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
         if output.mask is not None:
-            data, problem = output.mask.mask_json(data), output.mask.mask_text(problem)
+            data = output.mask.mask_json(data)
+            problem = output.mask.mask_text(problem)
         execution.ended = ExecutionEnded(
             key=execution.key,
             state=state,
@@ -299,7 +300,8 @@ class ExecutionManager(ExecutionListener):
     def _accept(self, name: str, dispatch: Dispatch) -> LocalExecution:
         """Parse a dispatch into an execution. An invalid configuration is kept, and fails the execution at its
         start."""
-        encrypted_secrets, hosted = b"", False
+        encrypted_secrets = b""
+        hosted = False
         try:
             dispatch, config = fill_in_secrets(dispatch, parse_executor_config(dispatch.executor, dispatch.config))
             if isinstance(config, HostedConfig):
@@ -337,7 +339,8 @@ class ExecutionManager(ExecutionListener):
         return execution
 
     def _start(self, execution: LocalExecution) -> None:
-        unstarted, execution.pending_start = execution.pending_start, None
+        unstarted = execution.pending_start
+        execution.pending_start = None
         if unstarted is None or execution.finished is not None:
             return  # killed before it started
         dispatch, config = unstarted
@@ -379,7 +382,8 @@ class ExecutionManager(ExecutionListener):
                 else:
                     state, error, note, connect_error = task.result()
                     if (mask := execution.output.mask) is not None:  # a server may have sent the request back
-                        error, note = mask.mask_text(error), mask.mask_text(note)
+                        error = mask.mask_text(error)
+                        note = mask.mask_text(note)
                     if note:
                         execution.output.add_note(note)
                     self.on_finished(execution, state, error=error, quiet=True, connect_error=connect_error)
@@ -389,7 +393,8 @@ class ExecutionManager(ExecutionListener):
         execution.http_task.add_done_callback(done)
 
     def _report_new_output(self) -> None:
-        grown, self._with_new_output = self._with_new_output, set()
+        grown = self._with_new_output
+        self._with_new_output = set()
         for execution in grown:
             self._emit(OutputGrew(execution.key, execution.output.size))
 

@@ -55,7 +55,8 @@ class HttpJobClient:
 
     async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> HttpOutcome:
         """Send the request, and pass the body of the response to `write`."""
-        progress, timeout = RequestProgress(), asyncio.timeout(config.timeout / 1e9 or None)
+        progress = RequestProgress()
+        timeout = asyncio.timeout(config.timeout / 1e9 or None)
         stall: list[str] = []
         # The timeout closes the connection. This timer fires just before that, and records how far the request got.
         timer = asyncio.get_running_loop().call_at(

@@ -51,7 +51,9 @@ class RequestProgress:
 
     async def track(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
         """Send a request, and record its progress. This must be the last aiohttp middleware."""
-        self._request, self._response, self.headers_sent = request, None, False
+        self._request = request
+        self._response = None
+        self.headers_sent = False
         self._new_sockets = list[socket.socket]()
         _sockets.set(self._new_sockets)
         for name, value in request.headers.items():
@@ -111,7 +113,8 @@ class RequestProgress:
 
     def _format_received(self) -> str:
         assert self._response is not None
-        size, expected = self._response.content.total_bytes, self._response.content_length
+        size = self._response.content.total_bytes
+        expected = self._response.content_length
         is_comparable = expected is not None and "Content-Encoding" not in self._response.headers
         return f"{size} of {expected} bytes" if is_comparable else f"{size} bytes"
 

@@ -249,7 +249,8 @@ class RunnerConnection:
     ) -> None:
         """Call `on_event` for every event since the handshake, in order. Call `on_lost` once if the connection ends
         without `close`."""
-        self._on_event, self._on_lost = on_event, on_lost
+        self._on_event = on_event
+        self._on_lost = on_lost
         for event in self._early_events:
             on_event(event)
         if not self._channel.is_open:

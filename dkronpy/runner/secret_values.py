@@ -46,7 +46,8 @@ class SecretMask:
         """Add a piece of output, and return the masked bytes that are safe to show. With `last`, hold nothing back."""
         data = self._pending + data
         parts = list[bytes]()
-        position, end = self._masked_prefix, len(data) if last else self._find_partial_secret(data)
+        position = self._masked_prefix
+        end = len(data) if last else self._find_partial_secret(data)
         for start, stop in self._find_secrets(data):
             if start >= max(position, end):
                 break

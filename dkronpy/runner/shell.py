@@ -130,7 +130,8 @@ class Launcher:
             variables = merge_job_variables(config, dispatch)
             env |= build_directory_variables(config, dispatch, directory, self._directories.data_dir) | variables
             if not cwd:
-                cwd, preferred = str(directory), variables.get("PWD", "")
+                cwd = str(directory)
+                preferred = variables.get("PWD", "")
             env["PWD"] = cwd
         env[process.MARK_VARIABLE] = mark
         start = _SpawnRequest(build_argv(config, dispatch), env, cwd, preferred, config.payload, login.account)

@@ -347,7 +347,8 @@ class SpoolOutput:
             data = Path(self._segment_path(start)).read_bytes()
             if start != self.size:
                 self._hash_is_complete = False
-                self.size, self.tail = start, b""
+                self.size = start
+                self.tail = b""
             self._track_output(data)
         if self._segment_bytes > self.size - last:
             self._fd = os.open(self._segment_path(last), os.O_RDWR | os.O_CLOEXEC)

@@ -187,14 +187,16 @@ class ProcessSupervisor:
         `error`. If `grace` is 0, an executor's process gets INT, which tells it to stop its remote work at once.
 
         If the execution is already being stopped, this call can only bring the KILL forward."""
-        main, hosted = execution.main, execution.accepted.hosted
+        main = execution.main
+        hosted = execution.accepted.hosted
         kill_at = time.monotonic_ns() + grace + (_EXECUTOR_EXTRA_GRACE_NS if hosted else 0)
         if main is None:
             return
         if execution.stopping is not None:
             if kill_at >= execution.stopping.kill_at:
                 return
-            state, error = execution.stopping.state, execution.stopping.error
+            state = execution.stopping.state
+            error = execution.stopping.error
         self._listener.on_stopping(execution, Stopping(execution.id, state, error, kill_at))
         if grace or hosted:
             first = signal.SIGTERM if grace else signal.SIGINT
@@ -351,10 +353,14 @@ class ProcessSupervisor:
 
     def _wait_for_tree(self, execution: LocalExecution) -> None:
         """Let the remaining processes of a stopped execution run until its grace period ends, and then kill them."""
-        main, stopping, exited = execution.main, execution.stopping, execution.exited
+        main = execution.main
+        stopping = execution.stopping
+        exited = execution.exited
         if main is None or stopping is None or exited is None:
             return
-        grace_left, mark, own_pid = stopping.kill_at - time.monotonic_ns(), self._mark(execution), os.getpid()
+        grace_left = stopping.kill_at - time.monotonic_ns()
+        mark = self._mark(execution)
+        own_pid = os.getpid()
         if grace_left <= 0:
             self._track_pids(execution, process.kill_process_tree(main, mark))
         # A zombie child of the runner counts, too: its resource usage is only known after `reap`.
@@ -448,7 +454,8 @@ class ProcessSupervisor:
         self.poll()  # so that a process that has just ended isn't reported as killed
         all_processes = process.list_processes()
         for execution in list(self._memory_limited):
-            main, limit = execution.main, execution.accepted.memory
+            main = execution.main
+            limit = execution.accepted.memory
             if main is None or execution.exited is not None:
                 continue
             used = sum(member.rss for member in process.find_process_tree(all_processes, main))

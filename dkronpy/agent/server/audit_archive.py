@@ -87,7 +87,8 @@ class AuditArchive:
             self._save_pending()
 
     async def _keep_writing(self) -> None:
-        failures, is_last_round = FirstFailureLogger(log), False
+        failures = FirstFailureLogger(log)
+        is_last_round = False
         while not is_last_round:
             is_last_round = self._stopping
             self._wakeup.clear()

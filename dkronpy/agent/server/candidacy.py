@@ -41,7 +41,8 @@ class Candidacy:
         claims: ClaimPolicy,
     ) -> None:
         def new_leadership(election: Election | None) -> Leadership:
-            name, keys = settings.node_name, mirror.keys
+            name = settings.node_name
+            keys = mirror.keys
             return Leadership(
                 name, store, keys, mirror, election=election, why_ineligible=unable, create_term=begin, claims=claims
             )
@@ -135,7 +136,8 @@ class Candidacy:
 
     def servers(self) -> list[Member]:
         """Return the servers that take part in elections, including failed ones, which may come back."""
-        statuses, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
+        statuses = (MemberStatus.ALIVE, MemberStatus.FAILED)
+        voters = self._voters()
         servers = [member for member in self._members() if member.is_server and member.status in statuses]
         return servers if voters is None else [server for server in servers if server.name in voters]
 

@@ -172,7 +172,8 @@ class Server:
 
     def rpc_handlers(self) -> dict[str, Handler]:
         """Return the handlers that a server adds to the RPC port, by path."""
-        settings, keys = self._settings(), self._rpc_keys
+        settings = self._settings()
+        keys = self._rpc_keys
         return {
             election_connections.PATH: election_connections.handler(
                 settings.node_name, keys, self.candidacy.on_message

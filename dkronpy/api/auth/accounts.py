@@ -55,7 +55,8 @@ class RoleRoutes(ContextResource, tag="access"):
 
     def _visible_roles(self, request: web.Request) -> dict[str, Role]:
         """Return the roles that the caller may see. Only administrators see the roles of other teams."""
-        access, roles = caller(request).access, all_roles(self._mirror)
+        access = caller(request).access
+        roles = all_roles(self._mirror)
         if access.allows(Permission.ADMIN):
             return roles
         own = {role.name for role in access.roles}

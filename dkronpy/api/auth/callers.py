@@ -83,7 +83,8 @@ class Authenticator:
 
     def access_of_user(self, user: SignedInUser) -> Access:
         """Return the access that a signed-in user has through their groups."""
-        admins, groups = self._settings().sign_in_admins, user.all_groups
+        admins = self._settings().sign_in_admins
+        groups = user.all_groups
         return self.access_of(["admin"] if any(matches_group(group, admins) for group in groups) else [], groups)
 
     def _find_file_token(self, digest: str) -> ApiCaller | None:

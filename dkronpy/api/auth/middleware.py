@@ -63,7 +63,8 @@ class ApiMiddleware:
 
     def add_headers(self, request: web.Request, response: web.StreamResponse) -> None:
         """Add the headers that every response has."""
-        services, headers = self._services, response.headers
+        services = self._services
+        headers = response.headers
         headers["X-Whom"] = self._node
         if (since := services.stale_since()) is not None:
             headers["X-Stale-Since"] = format_rfc3339(since)
@@ -71,7 +72,9 @@ class ApiMiddleware:
             headers.extend(self._gate.cors_headers(request))  # keeps an existing Vary header
 
     def _wrap(self, handler: Handler) -> Handler:
-        services, mirror, gate = self._services, self._mirror, self._gate
+        services = self._services
+        mirror = self._mirror
+        gate = self._gate
 
         @functools.wraps(handler)
         async def serve(request: web.Request) -> web.StreamResponse:

@@ -219,7 +219,8 @@ class ApiContext:
     @property
     def provisions(self) -> ClusterResources:
         """The calendars, channels, secrets and mail server that jobs can rely on now."""
-        mirror, settings = self.services.mirror, self.services.settings()
+        mirror = self.services.mirror
+        settings = self.services.settings()
         mail = bool(settings.mail_host or any(hooks.has_mail_server(settings) for hooks in self.hooks))
         return ClusterResources(self.calendars, self.channels, mirror.secrets, mail)
 

@@ -72,7 +72,8 @@ class JobJsonCache:
 
     def extend(self, sources: Sequence[Callable[[], ExtraFields | None]]) -> None:
         """Register the functions with which features add fields to every job."""
-        self._sources, self._extras_until = sources, 0
+        self._sources = sources
+        self._extras_until = 0
 
     def _renew_extras(self) -> None:
         """Ask for the extra fields again, and drop the JSON of all jobs."""
@@ -164,7 +165,8 @@ class JobJsonCache:
         until, body = self._lists.get(limited, (0, b""))
         if now < until:
             return body
-        version, jobs = self.version, self.jobs(visibility)
+        version = self.version
+        jobs = self.jobs(visibility)
         body = await self.array(jobs, limited)
         entries = [self._cached_jobs.get(stored.value.name) for stored in jobs]
         # Other tasks have run meanwhile, so the array is only cached if no job has changed.

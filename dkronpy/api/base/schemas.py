@@ -313,7 +313,8 @@ def describe_execution(
 ) -> ExecutionSchema:
     """Return an execution for a response. `output` is the part of the output to include, or None if nothing is
     stored."""
-    origin, obstacle = execution.origin or _NO_ORIGIN, execution.obstacle
+    origin = execution.origin or _NO_ORIGIN
+    obstacle = execution.obstacle
     earlier = obstacle and (obstacle.in_flight or obstacle.ahead)
     text = decode_output(output) if output else ""
     return ExecutionSchema(

@@ -122,7 +122,8 @@ class _SettingFlags:
         """The flags that name a service on loopback."""
         for name in names:
             attribute = name.replace("-", "_")
-            field, value = Settings.model_fields[attribute], getattr(settings, attribute)
+            field = Settings.model_fields[attribute]
+            value = getattr(settings, attribute)
             if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
                 continue
             # Secret settings are declared with `repr=False`. The history's URL can be shown without its password.
@@ -221,7 +222,8 @@ def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: boo
     NoFreePortsError."""
     taken = {node.name for node in nodes}
     for number in range(2, _MAX_LOCAL_NODES):
-        name, data_dir = f"{settings.node_name[:120]}-{number}", Path(f"{settings.data_dir.resolve()}-{number}")
+        name = f"{settings.node_name[:120]}-{number}"
+        data_dir = Path(f"{settings.data_dir.resolve()}-{number}")
         gossip = HostPort(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
         http = HostPort(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
         rpc = (settings.rpc_port or RPC_PORT) + number - 1

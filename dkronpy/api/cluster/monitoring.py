@@ -116,7 +116,8 @@ class HealthRoutes(ContextResource, tag="cluster"):
         200: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
         503: Something needs attention; `issues` says what."""
         issues = [*self._services.faults()]
-        mirror, (store, stale_since) = self._mirror, self._store_status()
+        mirror = self._mirror
+        store, stale_since = self._store_status()
         lacking = (
             [_MISSING_DEPENDENCY_WARNING]
             if any(map(self._context.provisions.describe_missing, mirror.references))
@@ -174,7 +175,8 @@ class MetricsRoutes(Resource, tag="cluster"):
         """The metrics in Prometheus' text format."""
         # The event loop owns the data, so it collects the metrics. Formatting takes longer, so a thread does that.
         async with self._scrape_lock:
-            metrics, lead = self._metrics, self._metrics.leader_view if self._jobs else None
+            metrics = self._metrics
+            lead = self._metrics.leader_view if self._jobs else None
             begun = time.perf_counter()
             families = [family for family in metrics.registry.collect() if self._jobs or not _has_job_label(family)]
             rows = None if lead is None else (lead.rows(), lead.running())

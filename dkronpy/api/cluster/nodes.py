@@ -95,7 +95,8 @@ class NodeRoutes(ContextResource, tag="cluster"):
         return [member for member in members if member.name not in self._mirror.drains]
 
     def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeSchema]:
-        running, dispatched = Counter[str](), Counter[str]()
+        running = Counter[str]()
+        dispatched = Counter[str]()
         for execution in self._mirror.in_flight():
             if not (visibility.unlimited or execution.job in visibility.jobs):
                 continue

@@ -70,7 +70,8 @@ class PauseRoutes(ContextResource, tag="cluster"):
     async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobSchema]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
         a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
-        recorded, exclusions = await self._read_skipped_fires(pause), self._context.exclusions
+        recorded = await self._read_skipped_fires(pause)
+        exclusions = self._context.exclusions
         skipped: list[SkippedJobSchema] = []
         async for stored in cooperatively([*visibility.jobs.values()], _JOBS_PER_TURN):
             if not _is_started_here(job := stored.value):
@@ -94,7 +95,8 @@ class PauseRoutes(ContextResource, tag="cluster"):
         except (HistoryError, TimeoutError) as error:
             log.warning("can't read what the pause has skipped, so only the schedules count: %r", error)
             return {}
-        jobs, exclusions = self._mirror.jobs, self._context.exclusions
+        jobs = self._mirror.jobs
+        exclusions = self._context.exclusions
         return {
             run.job: run.fire
             async for run in cooperatively(runs)

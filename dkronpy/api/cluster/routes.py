@@ -388,11 +388,14 @@ class SettingsRoutes(ContextResource, tag="cluster"):
         return self._describe()
 
     def _describe(self) -> ClusterSettingsSchema:
-        stored, record = self._mirror.settings, self._mirror.zone
+        stored = self._mirror.settings
+        record = self._mirror.zone
         settings = ClusterSettings() if stored is None else stored.value
         periods = () if record is None else record.periods
         former = [FormerZoneSchema(old.name, format_rfc3339(new.since)) for old, new in pairwise(periods)]
-        since, author = settings.since, settings.by
+        since = settings.since
+        author = settings.by
         if record is not None and periods[-1].since > since:
-            since, author = periods[-1].since, record.by
+            since = periods[-1].since
+            author = record.by
         return ClusterSettingsSchema(settings.env, default_zone().name, former, time_or_null(since), author)

@@ -19,7 +19,8 @@ from dkronpy.core.model.auth.roles import Permission
 
 def waiting_app(reason: Callable[[], str], services: Services) -> web.Application:
     """Return the application that serves the port until the real API takes over."""
-    gate, callers = OriginGuard(services.settings), Authenticator(services)
+    gate = OriginGuard(services.settings)
+    callers = Authenticator(services)
 
     async def may_see_store(request: web.Request) -> bool:
         """Without its store, the server only knows the tokens of its token file."""

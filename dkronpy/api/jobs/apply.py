@@ -155,7 +155,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
-        separator, failure = b"[", ""
+        separator = b"["
+        failure = ""
         for names in parts:
             part = [plans[name] for name in names]
             if exclusions is None:
@@ -185,7 +186,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         different = [plan for plan in plans if plan.action in ("created", "changed")]
         if failure:
             for plan in different:
-                plan.action, plan.problem = "failed", failure
+                plan.action = "failed"
+                plan.problem = failure
         else:
             await asyncio.gather(*(self._put(plan, author) for plan in different))
         return next((plan.problem for plan in different if plan.action == "failed"), failure)
@@ -194,7 +196,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         try:
             await self._catalog.jobs.put(plan.job, by=author, expect=0 if plan.stored is None else plan.stored.revision)
         except EditConflictError:
-            plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
+            plan.action = "conflict"
+            plan.problem = "someone else changed it in the meantime; apply again"
         except (JobError, StoreError) as error:
             refusal = to_problem(error)
             plan.action = "failed" if refusal.status == 503 else "refused"
@@ -203,7 +206,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
     def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedSchema:
         """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
         changes."""
-        name, old = plan.job.name, None if plan.stored is None else plan.stored.value
+        name = plan.job.name
+        old = None if plan.stored is None else plan.stored.value
         changes: list[FieldChangeSchema] = []
         if plan.action != "unchanged":
             before = None if old is None else old.to_document()
@@ -238,7 +242,8 @@ async def validate_jobs(
 ) -> tuple[dict[str, RequestedJob], list[list[str]]]:
     """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
-    now, members = context.services.now(), context.services.cluster.members
+    now = context.services.now()
+    members = context.services.cluster.members
     check = partial(validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
     node_warnings = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}

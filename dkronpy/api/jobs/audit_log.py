@@ -251,5 +251,6 @@ def describe_edits(edits: Sequence[Edit]) -> list[ChangeSchema]:
                 field: DifferenceSchema(before[field], new) for field, new in compared.items() if before[field] != new
             }
         shapes.append(ChangeSchema(format_rfc3339(edit.since), edit.by, action, differences, after))
-        before, old = after, edit.job
+        before = after
+        old = edit.job
     return shapes[::-1]

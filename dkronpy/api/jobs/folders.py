@@ -175,7 +175,8 @@ class FolderRoutes(ContextResource, tag="jobs"):
         200: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none."""
         sorters = {grouping: folders_by(grouping, self._context.visibility(request).jobs) for grouping in by}
         jobs = [stored.value for stored in filters().select(request, self._context)]
-        mirror, sees = self._mirror, self._context.visibility(request).sees
+        mirror = self._mirror
+        sees = self._context.visibility(request).sees
         broken = [job for job in jobs if job.name in mirror.outages]
         blocked = [
             job

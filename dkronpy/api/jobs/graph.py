@@ -98,7 +98,9 @@ class GraphRoutes(ContextResource, tag="jobs"):
         return GraphSchema([self._describe(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
     def _describe(self, job: Job, now: TimeNs, visibility: Visibility) -> GraphJobSchema:
-        mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
+        mirror = self._mirror
+        dependency = job.dependency
+        state = state_of(self._mirror, job.name)
         parents = () if dependency is None else dependency.parents
         return GraphJobSchema(
             name=job.name,
@@ -124,7 +126,8 @@ class GraphRoutes(ContextResource, tag="jobs"):
 
 def _find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
     """Return the job and all jobs that can be reached from it."""
-    reached, queue = {name}, [name]
+    reached = {name}
+    queue = [name]
     for job in queue:
         new = [other for other in neighbours(job) if other not in reached]
         reached.update(new)

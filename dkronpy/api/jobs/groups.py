@@ -69,7 +69,8 @@ class GroupRoutes(ContextResource, tag="groups"):
     @route("GET /v1/groups", Permission.SIGN_IN)
     async def groups(self, request: web.Request) -> list[ConcurrencyGroupSchema]:
         """All concurrency groups that are defined or that jobs name. Sorted by name."""
-        visibility, runs = self._context.visibility(request), self._find_runs()
+        visibility = self._context.visibility(request)
+        runs = self._find_runs()
         return [self._describe(name, visibility, *runs) for name in sorted(self._visible_names(visibility))]
 
     @route("GET /v1/groups/{group}", Permission.SIGN_IN)
@@ -131,7 +132,8 @@ class GroupRoutes(ContextResource, tag="groups"):
     ) -> ConcurrencyGroupSchema:
         found = self._mirror.concurrency_groups.get(name)
         group = _DEFAULT_GROUP if found is None else found.value
-        running, queued = holding.get(name, {}), waiting.get(name, {})
+        running = holding.get(name, {})
+        queued = waiting.get(name, {})
         return ConcurrencyGroupSchema(
             name=name,
             max=group.max,

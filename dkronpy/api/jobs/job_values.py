@@ -38,7 +38,8 @@ def with_job_values(event: AuditEvent, edits: Sequence[Edit]) -> AuditEvent:
     index = bisect_right(edits, event.version or event.at, key=lambda edit: edit.since) - 1
     if index < 0:
         return event
-    edit, old = edits[index], edits[index - 1].job if index else None
+    edit = edits[index]
+    old = edits[index - 1].job if index else None
     if not _belongs_to_edit(event, old, edit):
         return event
     before, after = (None if job is None else _flatten_job(job) for job in (old, edit.job))
@@ -65,7 +66,8 @@ def _flatten_job(job: Job) -> FieldValues:
     values = {
         path: _conceal_if_secret(path, stored.get(path, shown), shown) for path, shown in flatten_fields(document)
     }
-    schedules, parameters = document["schedules"], document["parameters"]
+    schedules = document["schedules"]
+    parameters = document["parameters"]
     if schedules:
         values["schedules"] = Concealed(schedules, [{**e, "env": dict.fromkeys(e["env"], MASK)} for e in schedules])
     if parameters:

@@ -68,13 +68,15 @@ class JobBackup:
     def _add(self, item: object, mirror: Mirror) -> None:
         old = get_job_definition(mirror, name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        job, counters = validate_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
+        job = validate_job(item, now=0, old=old, members=self._members, restoring=True)
+        counters = parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
         old = get_job_definition(mirror, job.name)  # A name that was too long has been shortened.
         if old is not None and old.source:
             raise OwnedByDirectoryError.job(old)
-        self.jobs[job.name], self.counters[job.name] = job, counters
+        self.jobs[job.name] = job
+        self.counters[job.name] = counters
         if not has_shadow_field(item):
             self._keep_shadow.add(job.name)
 

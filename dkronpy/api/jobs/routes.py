@@ -213,7 +213,8 @@ class JobRoutes(ContextResource, tag="jobs"):
             leader."""
         name = stored.value.name
         spec = parse_trigger(add_time_offsets({**data, "timezone": stored.value.timezone}))
-        author, usable = author_of(request), self._context.usable_secrets(request)
+        author = author_of(request)
+        usable = self._context.usable_secrets(request)
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)

@@ -210,7 +210,8 @@ class NextFires:
             jobs = self._visibility.jobs
             fires = [fire for fire in fires if fire[1] in jobs]
         self._fires = heapq.nsmallest(MAX_UPCOMING_FIRES, fires)
-        self._version, self._found_at = version, now
+        self._version = version
+        self._found_at = now
 
 
 # ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
@@ -282,7 +283,8 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
             if name not in heatmap.tags:
                 heatmap.tags[name] = [0] * heatmap.minutes
             rows.append(heatmap.tags[name])
-        first, total = None, 0
+        first = None
+        total = 0
         for fire, count in count_fires_by_interval(job, schedule, self._context.exclusions, start, end):
             if count and first is None:
                 first = fire

@@ -38,8 +38,10 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
 
 def _rank(job: Job, words: Sequence[str]) -> int:
     """Return 0 if the words are the job's name or display name, 1 if they begin it, 2 if they are in it, or else 3."""
-    name, title = job.name, job.displayname.lower()
-    as_name, as_title = "-".join(words), " ".join(words)
+    name = job.name
+    title = job.displayname.lower()
+    as_name = "-".join(words)
+    as_title = " ".join(words)
     if name == as_name or title == as_title:
         return 0
     if name.startswith(as_name) or title.startswith(as_title):

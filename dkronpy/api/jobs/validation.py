@@ -189,7 +189,8 @@ def _reset_field(job: Job, field: str) -> Job:
     first, *place = field.split(".")
     if not place:
         return msgspec.structs.replace(job, **{first: _VALID_DEFAULTS[first]})
-    index, name = int(place[0]), place[1]
+    index = int(place[0])
+    name = place[1]
     entries = getattr(job, first)
     entry = msgspec.structs.replace(entries[index], **{name: _VALID_DEFAULTS[name]})
     return msgspec.structs.replace(job, **{first: (*entries[:index], entry, *entries[index + 1 :])})
@@ -208,7 +209,8 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
     warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]
     if (executor := executors.find_executor(job.executor)) is None:
         return warnings
-    types, command = option_types(executor), config.get("command") or ""
+    types = option_types(executor)
+    command = config.get("command") or ""
     if (env := config.get("env")) and types.get("env") is OptionType.MAP:
         warnings += [("executor_config.env", message) for message in find_env_mistakes(env)]
     limit = config.get("mem_limit") if types.get("mem_limit") is OptionType.SIZE else None

@@ -157,7 +157,8 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         200: This was a dry run, or there is nothing to run.
         201: The backfill has been created."""
         name = job.value.name
-        record, old = self._mirror.backfills.get(name), self._find_newest(job.value)
+        record = self._mirror.backfills.get(name)
+        old = self._find_newest(job.value)
         now = self._now()
         spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
@@ -229,7 +230,8 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     ) -> BackfillSelection:
         """Select the fires to run. `later` says that the job has had a backfill. The history files such runs under the
         time of their backfill, so it must then be read beyond `end`."""
-        cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
+        cursor = self._mirror.cursor
+        state = state_of(self._mirror, job.name)
         past = JobPast(
             edits=await self._catalog.jobs.list_edits(job.name),
             executions=await self._read_executions(job.name, start, None if later else end + SECOND),

@@ -148,7 +148,8 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         elif triggers:
             explanation = explanation._replace(details=f"{explanation.details} In addition, {triggers}.".strip())
         words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.details)))
-        job, edit = moment.job, moment.edit
+        job = moment.job
+        edit = moment.edit
         if not run and given is not None and moment.executions:
             run = moment.run[0].group
         question = ExplainRequest(
@@ -326,7 +327,8 @@ def _worst_state(run: Sequence[Execution]) -> State:
 
 def _describe_reserved_nodes(fit: MatchingNodes) -> str:
     """Say why some nodes get no runs of a job. They may belong to other teams, so they are only counted."""
-    count, reasons = len(fit.refusing), dict.fromkeys(reason for _, reason in fit.refusing)
+    count = len(fit.refusing)
+    reasons = dict.fromkeys(reason for _, reason in fit.refusing)
     nodes = "Another node is" if count == 1 else f"{count} other nodes are"
     return f"{nodes} reserved for other jobs: {'; '.join(reasons)}."
 
@@ -334,15 +336,15 @@ def _describe_reserved_nodes(fit: MatchingNodes) -> str:
 def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> VerdictText:
     """Describe what happens to a fire without a node. `away` names the nodes that have the tags but are away."""
     if away:
-        why, more = (
-            f"{join_names_with_verb(away, 'is', 'are')} away",
-            f"Start {'it' if len(away) == 1 else 'one of them'} again.",
-        )
+        why = f"{join_names_with_verb(away, 'is', 'are')} away"
+        more = f"Start {'it' if len(away) == 1 else 'one of them'} again."
     else:
         condition = f"has the job's tags ({format_tags(job)})" if job.tags else "can run it"
-        why, more = f"{NO_NODE_TEXT} {condition}", "Start a node with these tags, or change the tags."
+        why = f"{NO_NODE_TEXT} {condition}"
+        more = "Start a node with these tags, or change the tags."
         if (obstacle := executor_obstacle(job, fit.refusing)) is not None:
-            why, more = describe_obstacle(obstacle), advice_for_reason(Reason.NO_TARGET)
+            why = describe_obstacle(obstacle)
+            more = advice_for_reason(Reason.NO_TARGET)
     if job.wait_for_target or (away and job.catchup.policy is not CatchupPolicy.NONE):
         more += f" The run will wait up to {format_duration(job.wait_for_target or job.catchup.window)} for one."
     return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, because {why}", more)

@@ -97,9 +97,11 @@ def explain_run(
         )
     if not first.attempt and not first.state.may_have_run:
         verdict = FireVerdict.SKIPPED if first.state is State.SKIPPED else FireVerdict.MISSED
-        because, more = _describe_reason(first, job, show), advice_for_reason(first.reason)
+        because = _describe_reason(first, job, show)
+        more = advice_for_reason(first.reason)
         if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):
-            because, more = explain_pause(pause), advice_for_reason(first.reason if pause.is_active else "")
+            because = explain_pause(pause)
+            more = advice_for_reason(first.reason if pause.is_active else "")
         if first.count > 1:
             more = f"The same is true of all {first.count} fires until {show(first.last)}. {more}"
         return VerdictText(verdict, f"it did not run, because {because}", more)

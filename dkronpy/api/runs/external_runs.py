@@ -153,11 +153,14 @@ class PingRoutes(ContextResource, tag="executions"):
         host = client_address(request, self._settings()) or "unknown"
         match signal:
             case "start" | "log":
-                ends, code = False, None
+                ends = False
+                code = None
             case "fail":
-                ends, code = True, None
+                ends = True
+                code = None
             case _ if signal.isascii() and signal.isdigit() and len(signal) < 4 and int(signal) < 256:
-                ends, code = True, int(signal)
+                ends = True
+                code = int(signal)
             case _:
                 raise HttpError(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
         await self._catalog.pings.ping(
@@ -168,7 +171,8 @@ class PingRoutes(ContextResource, tag="executions"):
 
 async def _read_body_tail(request: web.Request) -> tuple[bytes, int]:
     """Return the last bytes of the body, and its whole size."""
-    tail, size = bytearray(), 0
+    tail = bytearray()
+    size = 0
     async for data in request.content.iter_any():
         size += len(data)
         tail += data

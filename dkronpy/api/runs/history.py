@@ -69,7 +69,8 @@ class HistoryRoutes(ContextResource, tag="executions"):
 
         limit: Runs of each job.
         200: By job, newest first."""
-        semaphore, visibility = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES), self._context.visibility(request)
+        semaphore = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES)
+        visibility = self._context.visibility(request)
 
         async def ticks(name: str) -> list[TickSchema]:
             job = resolve_job_name(self._mirror, name)
@@ -154,7 +155,8 @@ class RetentionRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/retention", Permission.VIEW)
     async def retention(self, request: web.Request) -> RetentionSchema:
         """How much the history keeps of each job, unless the job has limits of its own."""
-        retention, history = default_retention(self._settings()), self._services.history
+        retention = default_retention(self._settings())
+        history = self._services.history
         shape = RetentionSchema(
             count=_limit_or_null(retention.count, UNLIMITED_RUNS),
             age=seconds_or_null(retention.age),

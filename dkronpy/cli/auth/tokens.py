@@ -95,7 +95,8 @@ def describe_revocation(revoked: Token | Leaver) -> list[str]:
     """Return lines about the access that ended with a token or user, and the access that the holder may still have.
 
     Signed links, which start a job, end with their owner. Ping URLs, at which external runs are reported, don't."""
-    name, lines = revoked["name"], list[str]()
+    name = revoked["name"]
+    lines = list[str]()
     if links := revoked.get("links"):
         lines.append("These links have ended:")
         lines += [f"  {link['job_name']} {link['id']}  {link['description']}".rstrip() for link in links]

@@ -48,7 +48,8 @@ class EditedFile:
         header = [f"# {line}\n" for line in remarks]
         self._path.write_text("".join(header) + self.text, "utf-8")
         _open_editor(self._path)
-        before, lines = _strip_comments(self.text), read_input_file(str(self._path)).splitlines(keepends=True)
+        before = _strip_comments(self.text)
+        lines = read_input_file(str(self._path)).splitlines(keepends=True)
         self.text = "".join(line for line in lines if line not in header)
         after = _strip_comments(self.text)
         return bool(after) and (after != before or not {*header} & {*lines})

@@ -147,7 +147,8 @@ def list_activity(context: CommandContext, arguments: Namespace) -> None:
     if arguments.follow:
         _follow(context, query, limit)
         return
-    events, output = context.client.activity(query, limit=limit), context.output
+    events = context.client.activity(query, limit=limit)
+    output = context.output
     if "job_values" in query:
         events = _warn_if_values_missing(context, events)
     if arguments.export:

@@ -142,13 +142,15 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.storage.backup.restore import restore
     from dkronpy.storage.catalog.keys import Keys
 
-    overwrite, paused = _OVERWRITE_FLAG in arguments.words, _PAUSED_FLAG in arguments.words
+    overwrite = _OVERWRITE_FLAG in arguments.words
+    paused = _PAUSED_FLAG in arguments.words
     paused_at = time.time_ns() if paused else None
     other_words = [word for word in arguments.words if word not in (_OVERWRITE_FLAG, _PAUSED_FLAG)]
     path, settings = _parse_arguments("restore", other_words)
 
     async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
-        keys, encryption = Keys(settings.keyspace, FEATURE_KINDS), _load_encryption_keys(settings)
+        keys = Keys(settings.keyspace, FEATURE_KINDS)
+        encryption = _load_encryption_keys(settings)
         with ProgressLine("lines restored:") as progress:
             line_count = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at

@@ -168,7 +168,8 @@ def _wait_for_health(context: CommandContext, *, starting: bool) -> tuple[bool, 
 def _fetch_alarms_and_warnings(context: CommandContext, health: dict[str, Any]) -> tuple[list[str], list[str]]:
     """Return the full texts of the alarms and warnings. The health report leaves out job names, so ask for the
     overview. If that fails, as it does without the history database, use the health report's texts."""
-    alarms, warnings = health.get("alarms", []), health.get("warnings", [])
+    alarms = health.get("alarms", [])
+    warnings = health.get("warnings", [])
     if alarms or warnings:
         with suppress(Refused):
             overview = context.client.overview()
@@ -223,7 +224,8 @@ def list_peers(context: CommandContext, arguments: Namespace) -> None:
         ]
         fields = ("node", "id", "address", "state", "voter")  # scripts for Dkron read columns by position
     else:
-        peers, fields = context.client.peers(), ("node", "address", "state")
+        peers = context.client.peers()
+        fields = ("node", "address", "state")
     columns = {
         "node": Column("NODE", "node", keep_whole=True),
         "id": Column("ID", "id", drop_rank=2),
@@ -240,7 +242,8 @@ def remove_peer(context: CommandContext, arguments: Namespace) -> None:
 
 
 def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
-    client, member = context.client, None
+    client = context.client
+    member = None
     if "rpc_addr" in arguments:
         client, member = find_member_by_rpc_address(context, arguments.rpc_addr)
     elif arguments.node:

@@ -130,7 +130,9 @@ def _remove_probe(context: CommandContext, name: str) -> None:
 
 
 def _describe_result(drill: Drill, result: DrillResult) -> list[Detail]:
-    node, changes, back_seconds = result["node"], result["leader_changes"], result["back_seconds"]
+    node = result["node"]
+    changes = result["leader_changes"]
+    back_seconds = result["back_seconds"]
     fault = "killed" if result["fault"] == "kill" else f"frozen for {drill['duration']}"
     lead = f"{result['leader']} kept the lead"
     if result["takeover_seconds"] is not None:
@@ -139,7 +141,8 @@ def _describe_result(drill: Drill, result: DrillResult) -> list[Detail]:
     returned = f"{node} is not back, or not healthy: check it now"
     if back_seconds is not None:
         returned = f"{node} after {back_seconds:.1f} s, as process {result['pid']}"
-    gap, fires = f"for {result['silence_seconds']:.2f} s at most", f"{result['fires']} of {result['jobs']} jobs"
+    gap = f"for {result['silence_seconds']:.2f} s at most"
+    fires = f"{result['fires']} of {result['jobs']} jobs"
     if not drill["no_probe"]:
         gap += " (1 s is normal: the probe fires every second)"
         fires += f"; {result['witnessed']} runs of the probe also noted their own start"

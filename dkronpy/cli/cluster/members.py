@@ -56,7 +56,8 @@ def find_member(members: Sequence[Member], name: str) -> Member:
 
 def connect_to_server(context: CommandContext, current_client: Client, server: Member) -> Client:
     """Return a client for the API address in a server's tags. Raises CommandError if another server answers there."""
-    name, tags = server["Name"], server["Tags"]
+    name = server["Name"]
+    tags = server["Tags"]
     host, port = _read_address_tag(server, ADDRESS_TAG)
     if not host:
         raise CommandError(f"{name} does not advertise the address of its API: pass it with --api")

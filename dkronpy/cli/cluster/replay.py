@@ -65,7 +65,8 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.features.replay.period import replay
 
     with as_usage_error():
-        start, end = parse_rfc3339(arguments.start), parse_rfc3339(arguments.end)
+        start = parse_rfc3339(arguments.start)
+        end = parse_rfc3339(arguments.end)
         if arguments.timezone:
             get_zone(arguments.timezone)
     if not 0 < start < end:
@@ -131,7 +132,8 @@ def _print_result(context: CommandContext, result: dict[str, Any]) -> None:
     if output.format.is_structured:
         output.print_data(result)
         return
-    differences, pretty = result["differences"], output.format is OutputFormat.PRETTY
+    differences = result["differences"]
+    pretty = output.format is OutputFormat.PRETTY
     if differences or not pretty:
         shown = _limit_differences(differences) if pretty else differences
         output.print_rows(shown, _DIFFERENCES_LISTING, "")

@@ -122,7 +122,8 @@ def warn_if_quorum_lost(context: CommandContext) -> None:
     context.output.flush()
     context.note("The store has no majority. Its members:")
     for member in store["members"]:
-        revision, decided = member.get("revision"), member.get("decided_until")
+        revision = member.get("revision")
+        decided = member.get("decided_until")
         state = member["problem"] if revision is None else _describe_revision(revision, decided)
         context.note(sanitize(f"  {member['node']}: {state}"))
 

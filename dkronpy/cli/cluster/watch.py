@@ -72,7 +72,8 @@ def _redraw_forever(context: CommandContext, interval: float) -> NoReturn:
 
 def _render_screen(context: CommandContext, now: datetime) -> list[str]:
     """Return the lines of the whole screen; they fit on it unless there are too many nodes."""
-    overview, members = context.client.overview(), context.client.members()
+    overview = context.client.overview()
+    members = context.client.members()
     height = context.output.terminal.size[1]
     nodes = [_format_node_row(member, overview["leader"]) for member in members]
     # The nodes get up to a third of the screen. The other three tables share the rest.
@@ -102,7 +103,10 @@ def _allocate_lines(remaining: int, row_counts: Sequence[int]) -> list[int]:
 
 
 def _render_headline(output: Output, overview: dict[str, Any], now: datetime) -> str:
-    jobs, in_flight, day, pause = overview["jobs"], overview["in_flight"], overview["day"], overview["pause"]
+    jobs = overview["jobs"]
+    in_flight = overview["in_flight"]
+    day = overview["day"]
+    pause = overview["pause"]
     failures = day["failed"] + day["missed"]
     parts = [
         (f"{now.astimezone():%H:%M:%S}", ""),
@@ -117,7 +121,8 @@ def _render_headline(output: Output, overview: dict[str, Any], now: datetime) ->
         (f"last 24 hours: {day['success']} ok", ""),
         (f"{failures} failed or missed" if failures else "", "red"),
     ]
-    line, remaining = "", output.terminal.size[0]
+    line = ""
+    remaining = output.terminal.size[0]
     for text, style in ((sanitize(text), style) for text, style in parts if text):
         if measure_width(text) > remaining:
             return line + (output.apply_style(shorten_text(text, remaining), style) if remaining > 1 else "")

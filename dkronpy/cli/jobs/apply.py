@@ -143,7 +143,8 @@ def _read_file(name: str) -> list[FileDocument]:
     from dkronpy.util.files.documents import read_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
 
-    source, text = display_name(name), read_input_file(name)
+    source = display_name(name)
+    text = read_input_file(name)
     if kind := kind_of_text(text, source):
         raise CommandError(f"{source} is {kind}", ExitCode.USAGE)
     with as_usage_error(), ProgressLine(f"reading {source}, kB") as progress:
@@ -199,7 +200,8 @@ def split_documents(
             problems.append(f"{place}: not a job: write {fix}")
             continue
         data = cast("dict[str, Any]", value)
-        kind, name = str(data.get("kind", "job")), data.get("name", "")
+        kind = str(data.get("kind", "job"))
+        name = data.get("name", "")
         label = str(name) if kind == "job" else f"{kind}/{name}"
         if kind not in ("job", *_NON_JOB_KINDS):
             problems.append(f"{place}: kind: unknown kind {kind!r}; use job, {', '.join(_NON_JOB_KINDS)}")

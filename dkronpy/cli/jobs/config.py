@@ -48,7 +48,8 @@ def check_config(context: CommandContext, arguments: Namespace) -> None:
         context.warn(warning)
     if arguments.strict and warnings:
         raise CommandError("the warnings above are errors with --strict", ExitCode.USAGE)
-    files, groups = content.merged.files, content.config.groups
+    files = content.merged.files
+    groups = content.config.groups
     counts = {"files": len(files), "jobs": len(content.jobs), "concurrency_groups": len(groups)}
     summary = ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in counts.items())
     context.output.print_result(counts | {"warnings": warnings}, summary)

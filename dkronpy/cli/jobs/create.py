@@ -101,7 +101,8 @@ def add_commands_to(group: Subcommands) -> None:
 
 
 def create_job(context: CommandContext, arguments: Namespace) -> None:
-    name, executor = arguments.name, _fetch_executor(context, arguments.executor)
+    name = arguments.name
+    executor = _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
     job = _build_definition(
         arguments,

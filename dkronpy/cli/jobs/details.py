@@ -47,8 +47,10 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
     """Return the lines of `dkron job show`. Most defaults are left out. `silences` are the silences that name the
     job."""
     with_age = partial(format_moment, now=now)
-    state, check = describe_job_state(job), job.get("check", "")
-    removed, outage = job.get("removed_from"), job.get("outage")
+    state = describe_job_state(job)
+    check = job.get("check", "")
+    removed = job.get("removed_from")
+    outage = job.get("outage")
     problem = outage and ("blocked by a job above it" if outage.get("blocked") else outage["problem"])
     missed = f", {job['missed_count']} missed" if job.get("missed_count") else ""
     return [
@@ -128,7 +130,8 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
 
 def _describe_run_policies(job: Job) -> Iterator[Detail]:
     """Yield the job's settings for concurrency, queueing, retries, deadlines and retention."""
-    retry, catchup = job["retry"], job["catchup"]
+    retry = job["retry"]
+    catchup = job["catchup"]
     wait = f"after {retry['initial']} × {retry['factor']:g} up to {retry['maximum']}"
     overlap = job["concurrency"] or "allow"
     yield Detail("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(overlap, overlap))

@@ -48,7 +48,8 @@ class SecretFiles:
         from dkronpy.core.values.environment import secret_placeholder
         from dkronpy.core.values.passwords import is_secret_name
 
-        option, file = f"{flag} {name}", text[1:]
+        option = f"{flag} {name}"
+        file = text[1:]
         # A literal password may begin with @, but a URL or a key can't.
         must_be_file = type == "key" or (name == "url" and type != "")
         if not (must_be_file or type == "secret" or is_secret_name(name)):

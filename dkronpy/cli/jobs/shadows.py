@@ -34,7 +34,8 @@ def add_commands_to(group: Subcommands) -> None:
 
 
 def set_shadows(context: CommandContext, arguments: Namespace) -> None:
-    client, shadow = context.client, not arguments.off
+    client = context.client
+    shadow = not arguments.off
     if shadow:
         require_shadow_support(context)
     state = "a shadow: nothing starts" if shadow else "no shadow: it runs here"

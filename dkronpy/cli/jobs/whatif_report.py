@@ -71,7 +71,8 @@ def print_markdown(context: CommandContext, report: WhatIf) -> None:
 
 
 def _summarize(report: WhatIf) -> str:
-    jobs, dependents = len(report["jobs"]), len(report["dependents"])
+    jobs = len(report["jobs"])
+    dependents = len(report["dependents"])
     changes = f"the runs of {jobs:,} job{'s' * (jobs > 1)} change: {_describe_effects(report['effects'])}"
     if not jobs:
         changes = "no scheduled run changes" if dependents else "no run changes"

@@ -66,7 +66,9 @@ def add_commands(commands: Subcommands) -> None:
 
 def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
     _validate_options(arguments)
-    client, names, agreed_for = context.client, list(dict.fromkeys(arguments.names)), arguments.agreed_for
+    client = context.client
+    names = list(dict.fromkeys(arguments.names))
+    agreed_for = arguments.agreed_for
     if arguments.forget:
         _forget_counterparts(context, names)
         return ExitCode.OK
@@ -151,7 +153,8 @@ def _explain_status(comparison: Comparison) -> str:
         return "the switch waits" if cutover["waiting"] else "the switch was called off"
     if (difference := comparison["difference"]) is None:
         return "no fire yet" if comparison["status"] == "waiting" and not comparison["counts"]["both"] else ""
-    kind, offset = difference["kind"], difference["offset_seconds"]
+    kind = difference["kind"]
+    offset = difference["offset_seconds"]
     what = (
         f"{kind} by {format_approximate_duration(abs(offset))}"
         if offset and kind in ("earlier", "later")
@@ -191,7 +194,8 @@ _LISTING: Final = Listing(
 
 
 def _describe_comparison(details: ComparisonDetails) -> list[Detail]:
-    cutover, outputs = details["move"], details["outputs"]
+    cutover = details["move"]
+    outputs = details["outputs"]
     differences = [
         f"{format_time(row['at'])}  {row['node'] + '  ' if row['node'] else ''}{row['message']}"
         for row in details["differences"]

@@ -127,7 +127,8 @@ def _drop_foreign_observations(
 
     @cache  # the last resort below asks the server
     def is_job_of_node(name: str, node: str) -> bool:
-        job, counterpart = subjects[name].job, subjects[name].counterpart
+        job = subjects[name].job
+        counterpart = subjects[name].counterpart
         if node and counterpart.nodes:
             return node in counterpart.nodes
         if node in tags:
@@ -158,13 +159,15 @@ def _split_into_batches(observations: Sequence[Observation]) -> Iterator[list[Ob
 
 def _split_observation(observation: Observation) -> Iterator[Observation]:
     """Split a large observation into consecutive periods, and shorten the output of its runs."""
-    since, size = observation.since, 0
+    since = observation.since
+    size = 0
     runs: list[OldRun] = []
     for run in observation.runs:
         # Runs that started at the same instant must stay in the same period.
         if size >= TARGET_REQUEST_BYTES // 2 and since < runs[-1].started < run.started:
             yield replace(observation, since=since, until=runs[-1].started, runs=tuple(runs))
-            since, size = runs[-1].started, 0
+            since = runs[-1].started
+            size = 0
             runs = []
         runs.append(replace(run, output=run.output[-OUTPUT_TAIL_CHARS:]) if run.output else run)
         size += len(msgspec.json.encode(runs[-1]))

@@ -166,7 +166,8 @@ def _summarize(plan: ImportPlan) -> dict[str, Any]:
 
 def _serialize_plan(plan: ImportPlan) -> dict[str, Any]:
     """Return the plan as an object for JSON and YAML."""
-    job, fires = plan.job, plan.fires
+    job = plan.job
+    fires = plan.fires
     return {
         **_summarize(plan),
         "shadow": plan.shadow,

@@ -103,7 +103,8 @@ class OutputRelay:
 def start_output_relays(tail: OutputTailWriter | None, exit_pipe: int) -> list[OutputRelay]:
     """Start a relay for each stream to record. Standard output that is redirected to a file of its own counts as data,
     such as a database dump, and is not recorded. If it shares a file with standard error, it counts as a log."""
-    out, error = os.fstat(1), os.fstat(2)
+    out = os.fstat(1)
+    error = os.fstat(2)
     if (out.st_dev, out.st_ino) == (error.st_dev, error.st_ino):
         target_groups = [(1, 2)]
     else:

@@ -62,7 +62,8 @@ class OutputTailWriter:
                 self._write()
 
     def _write(self) -> None:
-        data, start = b"".join(self._buffer), self.size - self._buffer_size
+        data = b"".join(self._buffer)
+        start = self.size - self._buffer_size
         self._buffer.clear()
         self._buffer_size = 0
         self._last_write_seconds = time.monotonic()

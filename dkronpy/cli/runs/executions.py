@@ -190,7 +190,8 @@ def list_executions(context: CommandContext, arguments: Namespace) -> None:
         # Tables show no output, and without it the pages can be larger.
         query["output_size_limit"] = "0"
         page = 1000
-    limit, runs = arguments.limit, [_resolve_run_id(context, run) for run in arguments.runs]
+    limit = arguments.limit
+    runs = [_resolve_run_id(context, run) for run in arguments.runs]
     queries = [{**query, "group": group} for group in {run.partition("-")[0] for run in runs}] or [query]
     requests = product(dict.fromkeys(arguments.job or [""]), queries)
     pages = (context.client.executions(job, query, limit=0 if runs else limit, page=page) for job, query in requests)

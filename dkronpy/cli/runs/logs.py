@@ -29,7 +29,8 @@ _PREFIX_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_
 
 def follow_output(context: CommandContext, job: str, execution: str) -> None:
     """Print an execution's output as it appears, until the execution ends."""
-    waiting, offset = Waiting(), 0
+    waiting = Waiting()
+    offset = 0
     while True:
         try:
             for piece in context.client.follow(job, execution, offset):
@@ -254,7 +255,8 @@ def _parse_run_id(text: str) -> str:
 
 
 def show_logs(context: CommandContext, arguments: Namespace) -> None:
-    job, run = arguments.name, arguments.group
+    job = arguments.name
+    run = arguments.group
     if run and "-" in run:
         (follow_output if arguments.follow else print_output)(context, job, run)
         return

@@ -68,7 +68,8 @@ def write_report(context: CommandContext, arguments: Namespace) -> None:
 
     client = context.client
     site = ReportSite(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
-    jobs, hidden = list[Job](), list[str]()
+    jobs = list[Job]()
+    hidden = list[str]()
     for job in client.jobs():
         if (job["metadata"] or {}).get(_VISIBILITY_METADATA_KEY) == "false":
             hidden.append(job["name"])
@@ -146,7 +147,8 @@ def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments:
     except Refused as error:
         if error.status != 403:
             raise
-        output, omission_note = b"", "The output is omitted: the roles of this report's author don't show it."
+        output = b""
+        omission_note = "The output is omitted: the roles of this report's author don't show it."
     _write_page(path, report_html.render_run_page(site, run, output.decode("utf-8", "replace"), omission_note))
     return True
 
@@ -156,7 +158,8 @@ def _fetch_output_excerpt(client: Client, run: Execution, head_bytes: int, tail_
     size = run["output_size"]
     skipped = max(size - tail_bytes, 0)
     chunks = list(client.output(run["job_name"], run["id"], skipped))
-    tail_offset, tail = chunks[0].offset if chunks else skipped, b"".join(chunk.data for chunk in chunks)
+    tail_offset = chunks[0].offset if chunks else skipped
+    tail = b"".join(chunk.data for chunk in chunks)
     head = b""
     # The head is only needed if the user asked for it, and the tail doesn't cover the whole output.
     for chunk in client.output(run["job_name"], run["id"]) if head_bytes and tail_offset else ():

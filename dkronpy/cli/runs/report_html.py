@@ -114,7 +114,8 @@ def render_job_page(site: ReportSite, job: Job, runs: Sequence[Execution]) -> st
     }
     chart = ""
     if stats:
-        summary, record = stats[0], stats[0].to_row()
+        summary = stats[0]
+        record = stats[0].to_row()
         facts["Success"] = (
             f"{summary.success} of {summary.success + summary.failed} runs, {summary.success_rate * 100:.4g} %"
         )
@@ -170,7 +171,8 @@ def render_bars(values: Sequence[float], good: Sequence[bool], *, width: int, he
 
 def render_day_chart(days: Sequence[Day]) -> str:
     """Return a chart of the successes and failures per day."""
-    width, height = 900, 120
+    width = 900
+    height = 120
     maximum = max((day["success_count"] + day["failed_count"] for day in days), default=0) or 1
     step = width / max(len(days), 1)
     shapes: list[str] = []

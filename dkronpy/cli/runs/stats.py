@@ -132,7 +132,8 @@ def _compute_job_stats(name: str, runs: Sequence[Execution]) -> JobStats:
 
 def measure_seconds(run: Execution) -> float | None:
     """Return how many seconds a run took; None if it did not start or has not ended."""
-    started, finished = run["started_at"], run["finished_at"]
+    started = run["started_at"]
+    finished = run["finished_at"]
     if not started or not finished:
         return None
     return max((datetime.fromisoformat(finished) - datetime.fromisoformat(started)).total_seconds(), 0.0)

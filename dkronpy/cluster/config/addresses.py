@@ -95,7 +95,8 @@ def reachable_ip(preferred: int = 4) -> str | None:
 
 def _resolve_template(match: re.Match[str]) -> str:
     """Return the address that a template stands for."""
-    function, argument = match["function"], match["argument"]
+    function = match["function"]
+    argument = match["argument"]
     if function == "GetInterfaceIP" and argument:
         addresses = ipv6_addresses() | interface_addresses()
         if argument not in addresses:

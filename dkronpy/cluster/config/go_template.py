@@ -174,11 +174,13 @@ def parse_go_template(text: str) -> GoTemplate:
 
 def _tokenize(text: str) -> Iterator[tuple[str, str]]:
     """Yield (text, action) pairs. The last action is empty."""
-    start, trim = 0, False
+    start = 0
+    trim = False
     for match in _ACTION_PATTERN.finditer(text):
         before = _literal_text(text[start : match.start()], trim)
         yield before.rstrip(_WHITESPACE) if match[1] else before, match[2].strip(_WHITESPACE) or " "
-        start, trim = match.end(), match[3] is not None
+        start = match.end()
+        trim = match[3] is not None
     yield _literal_text(text[start:], trim), ""
 
 
@@ -217,7 +219,8 @@ def _parse_conditional(condition: str, tokens: Iterator[tuple[str, str]]) -> _Co
     other: tuple[_Part, ...] = ()
     then, end = _parse_block(tokens)
     if re.match(r"else\s+if\s", end):
-        other, end = (_parse_conditional(end.split(None, 2)[2], tokens),), "end"
+        other = (_parse_conditional(end.split(None, 2)[2], tokens),)
+        end = "end"
     elif end == "else":
         other, end = _parse_block(tokens)
     if end != "end":

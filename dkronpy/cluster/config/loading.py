@@ -103,7 +103,8 @@ def load(
     if settings.job_dir is not None and not settings.server:
         warn_unused(["job-dir"], "only servers read a job directory")
     for name in ("webhook", "pre-webhook"):
-        endpoint, payload = f"{name}-endpoint", f"{name}-payload"
+        endpoint = f"{name}-endpoint"
+        payload = f"{name}-payload"
         if endpoint in raw and raw[endpoint].value and not (payload in raw and raw[payload].value):
             diagnostics.warnings.append(f"{raw[endpoint].source}: has no effect without {payload}")
     source = {name: raw[name].source if name in raw else "default" for name in SETTING_KEYS}

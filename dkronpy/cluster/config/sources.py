@@ -227,7 +227,8 @@ def _from_map(
     settings: dict[str, RawSetting] = {}
     spellings: dict[str, str] = {}
     for name, value in _flatten(content, names):
-        source, normalized = f"{path}: {name}", _normalize_key(name)
+        source = f"{path}: {name}"
+        normalized = _normalize_key(name)
         key = names.get(normalized)
         if normalized in ignored:
             diagnostics.warn_ignored(ignored[normalized], str(path))

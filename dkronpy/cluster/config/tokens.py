@@ -123,7 +123,8 @@ def _parse_line(text: str) -> _TokenLine | None:
     legacy_words = text.partition("#")[0].split()
     hint = ""
     if len(words) > 3 and 2 <= len(legacy_words) <= 3:
-        words, hint = legacy_words, "put a blank before the # of a comment"
+        words = legacy_words
+        hint = "put a blank before the # of a comment"
     if not words:
         return None
     if words[0].lower() not in tuple(TokenScope):

@@ -21,7 +21,8 @@ class _EcsTaskMetadata(msgspec.Struct):
 
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
-    session, is_ecs = AioSession(), lookup["service"] == "ecs"
+    session = AioSession()
+    is_ecs = lookup["service"] == "ecs"
     if lookup["access_key_id"] and lookup["secret_access_key"]:
         session.set_credentials(lookup["access_key_id"], lookup["secret_access_key"], lookup["session_token"] or None)
     try:

@@ -51,7 +51,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     else:
         kind = "Microsoft.Network/networkInterfaces"
         path = f"providers/{kind}"
-    token, fix = await _fetch_token(lookup), f"check the names, and that the client may read {kind}"
+    token = await _fetch_token(lookup)
+    fix = f"check the names, and that the client may read {kind}"
     endpoints: list[GossipEndpoint] = []
     url = f"{API_URL}/subscriptions/{subscription}/{path}?api-version=2015-06-15"
     while url:
@@ -66,7 +67,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
 
 async def _fetch_token(lookup: ProviderLookup) -> str:
     """Sign in with a client's secret, or else with this machine's managed identity. Raises DiscoveryError."""
-    tenant, client = lookup["tenant_id"] or _getenv("TENANT_ID"), lookup["client_id"] or _getenv("CLIENT_ID")
+    tenant = lookup["tenant_id"] or _getenv("TENANT_ID")
+    client = lookup["client_id"] or _getenv("CLIENT_ID")
     secret = lookup["secret_access_key"] or _getenv("CLIENT_SECRET")
     names = "tenant_id, client_id and secret_access_key"
     if tenant and client and secret:

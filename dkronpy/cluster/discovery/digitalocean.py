@@ -37,7 +37,8 @@ class _Droplets(msgspec.Struct):
 
 async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     endpoints: list[GossipEndpoint] = []
-    url, query = f"{API_URL}/droplets", {"tag_name": lookup["tag_name"], "per_page": "200"}
+    url = f"{API_URL}/droplets"
+    query = {"tag_name": lookup["tag_name"], "per_page": "200"}
     while url:
         fix = "check that api_token may read droplets"
         page = await fetch(url, _Droplets, fix=fix, token=lookup["api_token"], query=query)
@@ -47,5 +48,6 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
                     GossipEndpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"
                 ][:1]
         # The link to the next page already contains the query.
-        url, query = page.links.pages.get("next"), None
+        url = page.links.pages.get("next")
+        query = None
     return endpoints

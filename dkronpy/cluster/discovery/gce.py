@@ -52,10 +52,8 @@ async def find(lookup: ProviderLookup) -> list[GossipEndpoint]:
     except re2.error as error:
         raise DiscoveryError("zone_pattern is no regular expression: write one such as us-west1-.*") from error
     token, project = await _sign_in(lookup)
-    url, fix = (
-        f"{API_URL}/projects/{project}/aggregated/instances",
-        "check project_name, and allow compute.instances.list",
-    )
+    url = f"{API_URL}/projects/{project}/aggregated/instances"
+    fix = "check project_name, and allow compute.instances.list"
     endpoints: list[GossipEndpoint] = []
     query = {"returnPartialSuccess": "true"}
     while True:

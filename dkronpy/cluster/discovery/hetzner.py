@@ -35,7 +35,8 @@ class _CloudServer(msgspec.Struct):
         return (self.location or (self.datacenter or {}).get("location", {})).get("name", "")
 
     def host(self, kind: str) -> str | None:
-        ipv4, ipv6 = self.public_net.ipv4, self.public_net.ipv6
+        ipv4 = self.public_net.ipv4
+        ipv6 = self.public_net.ipv6
         if kind == "private_v4":
             return next((net.ip for net in self.private_net), None)
         if kind == "public_v4":

@@ -86,7 +86,8 @@ def _select_endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[Goss
     running = [pod for pod in pods if pod.status.phase == "Running"]
     endpoints: list[GossipEndpoint] = []
     for pod in [pod for pod in running if pod.is_ready] or running:
-        host, port = pod.status.host_ip if on_host else pod.status.pod_ip, _find_port(pod, on_host=on_host)
+        host = pod.status.host_ip if on_host else pod.status.pod_ip
+        port = _find_port(pod, on_host=on_host)
         if host and port is not None:
             endpoints.append(GossipEndpoint(host, port))
     return endpoints

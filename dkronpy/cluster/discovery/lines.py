@@ -62,7 +62,8 @@ def parse_line(line: str) -> ProviderLookup:
 
 def _parse_options(line: str) -> dict[str, str]:
     options: dict[str, str] = {}
-    line, position = line.strip(), 0
+    line = line.strip()
+    position = 0
     while position < len(line):
         match = _OPTION_PATTERN.match(line, position)
         value = None if match is None else _unquote(match)
@@ -89,7 +90,8 @@ def _unquote(match: re.Match[str]) -> str | None:
 
 def _find_warnings(provider: str, options: dict[str, str]) -> Iterator[str]:
     """Yield warnings about unknown options and values. They aren't errors, because go-discover ignores them."""
-    known, previous = PROVIDERS[provider], ""
+    known = PROVIDERS[provider]
+    previous = ""
     for name, value in options.items():
         if name not in known.names:
             # An unknown name after a secret may be the rest of that secret, if the user forgot quotes.

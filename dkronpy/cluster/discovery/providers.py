@@ -91,7 +91,8 @@ class ProviderLookup:
 
     def __getitem__(self, name: str) -> str:
         """Return an option's value, its default, or an empty text."""
-        accepted, value = PROVIDERS[self.provider], self.options.get(name, "")
+        accepted = PROVIDERS[self.provider]
+        value = self.options.get(name, "")
         if choices := accepted.choices.get(name):
             return value if value in choices else choices[0]
         return value or accepted.defaults.get(name, "")

@@ -125,7 +125,8 @@ class ClaimPolicy:
     def record_no_leader_yet(self, now: float) -> None:
         """Record that the cluster has never had a leader. This counts as contact, so that the first leader can be
         replaced quickly right after its claim."""
-        self._first_heard, self._last_heard = -math.inf, now
+        self._first_heard = -math.inf
+        self._last_heard = now
 
     def had_recent_contact(self, now: float) -> bool:
         """Return whether this server had steady contact with the leader until a moment ago."""
@@ -215,7 +216,8 @@ async def raise_epoch_above(
 async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
     """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
-    rollback, cursor = mirror.rollback, mirror.cursor
+    rollback = mirror.rollback
+    cursor = mirror.cursor
     if rollback is None:
         return
     if (0 if cursor is None else cursor.value.commit) == rollback.stored_commit:

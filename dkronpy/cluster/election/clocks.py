@@ -45,7 +45,8 @@ class ClockJumpDetector:
     def check(self, wall_offset: DurationNs) -> DurationNs:
         """Return how far the wall clock has jumped since the last check, or 0 for a small jump. The argument is the
         current `wall_clock_offset`."""
-        jump, self._wall_offset = wall_offset - self._wall_offset, wall_offset
+        jump = wall_offset - self._wall_offset
+        self._wall_offset = wall_offset
         return jump if abs(jump) > MAX_CLOCK_SKEW_NS else 0
 
 
@@ -73,7 +74,8 @@ class PeerClocks:
         if not self._offsets:
             return 0
         ahead = sorted([0, *self._certain_offsets(now)])
-        low, high = ahead[(len(ahead) - 1) // 2], ahead[len(ahead) // 2]
+        low = ahead[(len(ahead) - 1) // 2]
+        high = ahead[len(ahead) // 2]
         if high < 0:
             return -high
         return -max(low, 0)

@@ -177,7 +177,8 @@ class Leadership:
         election = self._election
         if election is None or election.raft is None or not election.is_won:
             return None
-        raft, now = election.raft, time.monotonic()
+        raft = election.raft
+        now = time.monotonic()
         unsure = self._renewing_leader(now) is not None and not self._is_leader_known_gone(now)
         return None if unsure or self._healthy_other_leader(raft, now) is not None else raft.term
 
@@ -194,7 +195,8 @@ class Leadership:
 
     def _is_leader_known_gone(self, now: float) -> bool:
         """Return whether Raft shows that the leader is gone or is handing over, whatever the lease says."""
-        raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
+        raft = None if self._election is None else self._election.raft
+        stored = self._mirror.epoch
         was_handed_over = raft is not None and stored is not None and raft.handed_over_by == stored.value.node
         return was_handed_over or self._claims.had_recent_contact(now)
 
@@ -269,7 +271,8 @@ class Leadership:
 
     async def _claim(self) -> Versioned[Epoch] | None:
         """Claim the lead. Return the epoch, or None if that fails."""
-        started_at, won = time.monotonic(), self._won_election()
+        started_at = time.monotonic()
+        won = self._won_election()
         permitted = self._election is None or self._claims.election_permits_claim(won)
         if not permitted and not self._claims.is_claim_due(
             started_at, won
@@ -382,7 +385,8 @@ class Leadership:
         confirmed_at = time.monotonic()
         for number in count(1):
             record = LeaseRenewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
-            started_at, slowdown = time.monotonic(), self._claims.slowdown_factor
+            started_at = time.monotonic()
+            slowdown = self._claims.slowdown_factor
             try:
                 async with asyncio.timeout(max(confirmed_at + STEP_DOWN_AFTER_SECONDS * slowdown - started_at, 0)):
                     await self._store.commit(guards, [record])

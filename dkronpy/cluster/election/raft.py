@@ -178,7 +178,8 @@ class Raft:
 
     def _update_freeze_grace(self, now: float) -> bool:
         """Return whether this server was frozen until just now, and must first listen for the others."""
-        gap, self._last_tick_at = now - self._last_tick_at, now
+        gap = now - self._last_tick_at
+        self._last_tick_at = now
         self._listening_seconds += min(gap, TICK_INTERVAL_SECONDS)
         if (
             MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
@@ -227,7 +228,8 @@ class Raft:
             # followers send messages only to the leader
             self._last_message_at = dict.fromkeys(self._last_message_at, self._listening_seconds)
             if validated["term"] >= self.term:
-                self._leader_heard_at, self._ahead_since = now, None
+                self._leader_heard_at = now
+                self._ahead_since = None
             else:
                 self._reset_term(now)
         if kind == "timeout_now":

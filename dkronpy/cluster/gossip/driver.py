@@ -189,7 +189,8 @@ class GossipDriver:
         if deadline != self._timer_at:
             if self._timer is not None:
                 self._timer.cancel()
-            self._timer_at, self._timer = deadline, None
+            self._timer_at = deadline
+            self._timer = None
             if deadline is not None:
                 delay = max(0, deadline - self._clock()) / SECOND
                 self._timer = asyncio.get_running_loop().call_later(delay, self._on_timer)

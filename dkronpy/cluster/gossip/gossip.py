@@ -411,7 +411,8 @@ class Gossip:
             await self._servers_changed.wait()
             self._servers_changed.clear()
             servers = {m.name for m in self.members() if m.is_alive and m.is_server and m.name != self._settings.name}
-            unasked, known = servers - known, servers
+            unasked = servers - known
+            known = servers
             for _ in range(_MAX_REMOVED_KEY_QUERIES):
                 if unasked and len(keyring.keys) > 1:
                     unasked -= await self._drop_removed_keys(keyring, unasked)

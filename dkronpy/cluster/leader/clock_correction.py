@@ -75,7 +75,8 @@ class ClockCorrection:
         self.fault = ""
 
     async def _correction_time(self) -> TimeNs | None:
-        mirror, jobs = self._resources.mirror, self._resources.catalog.jobs
+        mirror = self._resources.mirror
+        jobs = self._resources.catalog.jobs
         edits = await self._retry(lambda: read_unadopted_edits(mirror, jobs))
         written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
         states = (state.value for state in mirror.states.values())
@@ -88,7 +89,8 @@ class ClockCorrection:
     async def _correct(self, now: TimeNs) -> None:
         """Correct everything after `now`. If an earlier leader has begun the correction, `now` is that leader's
         time."""
-        mirror, cursor = self._resources.mirror, self._cursor()
+        mirror = self._resources.mirror
+        cursor = self._cursor()
         skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
         self.fault = f"the clock was {format_whole_seconds(skew)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
@@ -126,7 +128,8 @@ class ClockCorrection:
     def _is_affected(self, name: str, cursor: Cursor, now: TimeNs) -> bool:
         """Return whether the job may have anything to correct."""
         mirror = self._resources.mirror
-        job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
+        job = _value(mirror.jobs.get(name))
+        state = _value(mirror.states.get(name))
         if job is None or state is None or job.since > now or state.adopted != job.since or name in mirror.executions:
             return True
         if state.early is not None or state != correction.without_future_runs(state, now):
@@ -138,8 +141,10 @@ class ClockCorrection:
         return fire is not None and fire <= cursor.decided_until(name)
 
     async def _correct_job(self, name: str, cursor: Cursor, now: TimeNs) -> None:
-        resources, mirror = self._resources, self._resources.mirror
-        job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
+        resources = self._resources
+        mirror = self._resources.mirror
+        job = _value(mirror.jobs.get(name))
+        state = _value(mirror.states.get(name))
         adopted = job is not None and job.since <= now and state is not None and state.adopted == job.since
         edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.list_edits(name))
         if state is not None:
@@ -168,9 +173,11 @@ class ClockCorrection:
 
     async def _move_edit(self, name: str, old: TimeNs, edit: Edit) -> None:
         """Change the time from which an edit applies."""
-        keys, mirror = self._resources.keys, self._resources.mirror
+        keys = self._resources.keys
+        mirror = self._resources.mirror
         while True:
-            job, state = mirror.jobs.get(name), _value(mirror.states.get(name))
+            job = mirror.jobs.get(name)
+            state = _value(mirror.states.get(name))
             operations: list[Operation] = [
                 Delete(keys.edit(name, old)),
                 Put(keys.edit(name, edit.since), encode(edit.storable)),

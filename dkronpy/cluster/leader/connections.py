@@ -202,7 +202,8 @@ async def keep_session(
 ) -> None:
     """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
     OutdatedEpochError if the node has seen a higher epoch."""
-    attempts, refusal = _ConnectAttempts(member.name, sessions.epoch), ""
+    attempts = _ConnectAttempts(member.name, sessions.epoch)
+    refusal = ""
     endpoint = RpcEndpoint(
         PATH,
         ToNode,

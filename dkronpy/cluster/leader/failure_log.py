@@ -65,7 +65,8 @@ class FailureLog:
 
 def _describe_failure(execution: Execution) -> str | None:
     """Return what went wrong, if anything did."""
-    state, error = execution.state, execution.error[:MAX_ERROR_CHARS]
+    state = execution.state
+    error = execution.error[:MAX_ERROR_CHARS]
     if state is State.MISSED or (state is State.SKIPPED and execution.reason in _MISCONFIGURATION_REASONS):
         fires = "a fire was" if execution.count == 1 else f"{execution.count} fires were"
         return f"{fires} {state.value}: {error or execution.reason.replace('_', ' ')}"

@@ -197,7 +197,8 @@ class HistoryWriter:
 
     async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()
-        query, cursor = ExecutionQuery(node=node, states=frozenset({State.LOST})), None
+        query = ExecutionQuery(node=node, states=frozenset({State.LOST}))
+        cursor = None
         while True:
             page = await self._history.query(query, limit=MAX_BATCH_ITEMS, cursor=cursor)
             if missed := find_never_started(page.executions, inventory, at):

@@ -72,7 +72,8 @@ class Leader:
     ) -> None:
         """Nothing may be awaited between loading the scheduler state and this call, or changes are missed.
         `jump_detector` must be older than the load, so that it notices a clock jump during the load."""
-        mirror, history = resources.mirror, resources.history
+        mirror = resources.mirror
+        history = resources.history
         self._resources = resources
         self._scheduler = scheduler
         self._wake = asyncio.Event()
@@ -132,7 +133,8 @@ class Leader:
 
     async def run(self) -> None:
         """Lead until `stop` or until the state has to be reloaded. Raises LeadershipLostError in an exception group."""
-        scheduler, resources = self._scheduler, self._resources
+        scheduler = self._scheduler
+        resources = self._resources
         # Resume the work that the previous leader has left unfinished.
         for name in resources.mirror.clears:
             self._deletions.clear_history(name)
@@ -172,7 +174,8 @@ class Leader:
     # ---- steps
 
     async def _lead(self) -> None:
-        scheduler, resources = self._scheduler, self._resources
+        scheduler = self._scheduler
+        resources = self._resources
         previous_time = resources.now()
         while not self._stopping:
             self._wake.clear()

@@ -42,13 +42,18 @@ async def prune_history(
 ) -> None:
     """Delete expired history while this server leads, until cancelled."""
     retention = default_retention(settings)
-    default, overrides = retention, dict[str, RetentionPolicy]()
-    has_more, failures = False, FirstFailureLogger(log)
-    jump_detector, stable_since = ClockJumpDetector(wall_clock_offset(time.time_ns())), time.monotonic_ns()
+    default = retention
+    overrides = dict[str, RetentionPolicy]()
+    has_more = False
+    failures = FirstFailureLogger(log)
+    jump_detector = ClockJumpDetector(wall_clock_offset(time.time_ns()))
+    stable_since = time.monotonic_ns()
     while True:
-        now, leads = time.time_ns(), is_leader()
+        now = time.time_ns()
+        leads = is_leader()
         if jump_detector.check(wall_clock_offset(now)) or not leads:
-            has_more, stable_since = False, time.monotonic_ns()
+            has_more = False
+            stable_since = time.monotonic_ns()
         try:
             if leads:
                 if not has_more:
@@ -130,7 +135,8 @@ class AuditArchiver:
 
     async def run(self, is_leader: Callable[[], bool]) -> None:
         """Work while this server leads, until cancelled."""
-        jump_detector, stable_since = ClockJumpDetector(wall_clock_offset(time.time_ns())), time.monotonic_ns()
+        jump_detector = ClockJumpDetector(wall_clock_offset(time.time_ns()))
+        stable_since = time.monotonic_ns()
 
         async def archive() -> None:
             nonlocal stable_since
@@ -206,7 +212,8 @@ async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None
     """Index outputs until cancelled. A shared index is only updated by the leader, a local one by every server."""
     failures = FirstFailureLogger(log)
     while True:
-        started_at, has_more = time.monotonic(), False
+        started_at = time.monotonic()
+        has_more = False
         if history.has_local_index or is_leader():
             try:
                 has_more = await history.update_text_index()

@@ -30,9 +30,12 @@ _JOBS_PER_YIELD: Final = 250
 async def load_scheduler_state(resources: LeaderResources, epoch: int) -> SchedulerState:
     """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
     else. Raises LeadershipLostError."""
-    mirror, holder = resources.mirror, resources.suspension
+    mirror = resources.mirror
+    holder = resources.suspension
     edits = await read_unadopted_edits(mirror, resources.catalog.jobs)
-    now, gaps, concurrent_changes = resources.now(), mirror.reload_count, list[RecordChange]()
+    now = resources.now()
+    gaps = mirror.reload_count
+    concurrent_changes = list[RecordChange]()
     content = take_snapshot(mirror, edits, now)
     if fires_suspended := bool(holder.reason):
         content = _without_fires(content)
@@ -57,7 +60,9 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
 def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspended: bool) -> bool:
     """Pass a change in the store to the scheduler state, and return whether the leader may have work to do. With
     `fires_suspended`, schedules and planned triggers are left out."""
-    inbox, name, new = scheduler.inbox, change.name, change.new
+    inbox = scheduler.inbox
+    name = change.name
+    new = change.new
     match change.kind:
         case "edits":
             inbox.edits.append((name, _unscheduled_edit(new) if fires_suspended else new))
@@ -129,7 +134,8 @@ def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[st
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
     missing: list[str] = []
     for name, definition in mirror.jobs.items():
-        job, state = definition.value, mirror.states.get(name)
+        job = definition.value
+        state = mirror.states.get(name)
         if job.since == (0 if state is None else state.value.adopted):
             continue
         edits = by_job.get(name)

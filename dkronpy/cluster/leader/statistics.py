@@ -116,7 +116,8 @@ class StatisticsWriter:
 
     def _schedule_write(self, name: str, state: JobState) -> None:
         """Remember to write the job's statistics if the history lacks them."""
-        statistics, stored = state.figures, self._in_history.get(name)
+        statistics = state.figures
+        stored = self._in_history.get(name)
         is_stored = not statistics.changes if stored is None else stored.age >= statistics.version
         if is_stored:
             return
@@ -179,7 +180,8 @@ class StatisticsWriter:
                 self._on_folded(record.job, (record.figures.origin, record.figures.observed))
 
     def _row(self, name: str, state: JobState) -> JobRow:
-        statistics, stored = state.figures, self._in_history.get(name)
+        statistics = state.figures
+        stored = self._in_history.get(name)
         values: QuantileValues | None = ((), ())
         if statistics.first_recent == 1 or (stored is None and self._loaded):
             values = None
@@ -210,7 +212,8 @@ def _fold_jobs(
     """Return each job's statistics from the history, with the job's recent observations added."""
     folded: list[JobStatistics] = []
     for name, state in states.items():
-        statistics, old = state.figures, older.get(name)
+        statistics = state.figures
+        old = older.get(name)
         if old is None or old.figures.origin != statistics.origin:
             old = JobStatistics(name, 0, 0, statistics)
             folded_count = 0

@@ -81,7 +81,8 @@ class LeaderTerm:
     async def _keep_sessions(self, sessions: NodeSessions) -> None:
         """Stay in session with every member that is alive."""
         freeze_and_enable_gc()
-        own_name, members = self._node.name, self._resources.members
+        own_name = self._node.name
+        members = self._resources.members
         tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
             start_critical_task(group, keep_local_session(sessions, self._node), "the session with this node")

@@ -217,7 +217,8 @@ class JobMetricsRenderer:
         renamed = _dsari_names(rows) if self.dsari else {}
         written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         for row in rows:
-            dsari_name, cached = renamed.get(row.job, row.job), self._cache.get(row.job)
+            dsari_name = renamed.get(row.job, row.job)
+            cached = self._cache.get(row.job)
             if cached is None or cached[0] is not row or cached[1] != dsari_name:
                 cached = (row, dsari_name, self._lines(row, dsari_name))
             written[row.job] = cached

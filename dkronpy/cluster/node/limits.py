@@ -66,9 +66,12 @@ def _why_user_forbidden(config: ShellConfig, limits: NodeLimits) -> str:
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
     except (KeyError, OverflowError):  # a container's own user may have no entry
-        entry, uid, name = None, (own_uid if user == str(own_uid) else None), user
+        entry = None
+        uid = own_uid if user == str(own_uid) else None
+        name = user
     else:
-        uid, name = entry.pw_uid, entry.pw_name
+        uid = entry.pw_uid
+        name = entry.pw_name
     if reason := limits.user_refusal(name, is_agent_user=uid == own_uid):
         return reason
     if config.group and _group_id(config.group) not in (list_groups(name, entry.pw_gid) if entry else [os.getegid()]):

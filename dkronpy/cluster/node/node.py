@@ -171,7 +171,8 @@ class Node:
             try:
                 await self._connect()
             except (RunnerError, OSError) as error:
-                previous_error, self._runner_error = self._runner_error, f"can't start a runner: {error}"
+                previous_error = self._runner_error
+                self._runner_error = f"can't start a runner: {error}"
                 if not previous_error:
                     self._end_session()  # the next inventory tells the leader, so that dispatches go to other nodes
                 delay = backoff.next_delay()
@@ -222,9 +223,12 @@ class Node:
                     f"can't take orders, because {self._epoch_file} can't be written: {error.strerror}"
                 )
                 raise
-            self._epoch, self._session_error = message.epoch, ""
+            self._epoch = message.epoch
+            self._session_error = ""
         self._end_session()
-        self.session, self._send_to_leader, self._on_session_end = message.session, send, on_end
+        self.session = message.session
+        self._send_to_leader = send
+        self._on_session_end = on_end
         self._send_inventory()
         self._request_lease()
 

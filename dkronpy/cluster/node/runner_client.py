@@ -174,7 +174,8 @@ class RunnerClient:
 
     def _disconnect_all(self, disconnected: RunnerConnection | None = None) -> None:
         self._disconnected = self._disconnected or disconnected
-        on_lost, self._on_lost = self._on_lost, _ignore
+        on_lost = self._on_lost
+        self._on_lost = _ignore
         for runner in (self._own, *self._earlier):
             runner.close()
         on_lost()

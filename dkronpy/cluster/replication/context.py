@@ -104,7 +104,8 @@ class ReplicationContext:
     @property
     def me(self) -> PeerStatus:
         """This server's current status."""
-        membership, basis = self.membership, build_basic_status(self.settings, self.membership.stage, self._started)
+        membership = self.membership
+        basis = build_basic_status(self.settings, self.membership.stage, self._started)
         return PeerStatus(
             basis.name,
             basis.stage,
@@ -148,7 +149,8 @@ class ReplicationContext:
         return not mirror.loaded.is_set() or bool(has_user_time_zone) or any(map(mirror.table, protected))
 
     def _is_replaceable(self) -> bool:
-        mirror, stage = self.mirror, self.membership.stage
+        mirror = self.mirror
+        stage = self.membership.stage
         # The job directory of a cluster may be on another member.
         has_directory = stage is StoreStage.MEMBER or (stage is StoreStage.ALONE and self.settings.job_dir is not None)
         if not has_directory or self._has_user_records() or mirror.jobs_with_source < len(mirror.jobs):
@@ -217,7 +219,8 @@ class ReplicationContext:
         """Record why this server can't use its store; "" if it can. Brief problems are not logged."""
         now = time.monotonic()
         if problem != self.problem:
-            self.problem, self._problem_since = problem, now
+            self.problem = problem
+            self._problem_since = now
         if self._logged_problem and not problem:
             log.info("this server can use its store")
             self._logged_problem = ""

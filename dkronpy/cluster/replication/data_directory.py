@@ -167,7 +167,8 @@ class DataDirectory:
     def keep_as_old_store(self, store: Path) -> None:
         """Move a closed SQLite store to `old_store`, together with its write-ahead log."""
         for suffix in ("-shm", "-wal", ""):
-            file, old = Path(f"{store}{suffix}"), Path(f"{self.old_store}{suffix}")
+            file = Path(f"{store}{suffix}")
+            old = Path(f"{self.old_store}{suffix}")
             old.unlink(missing_ok=True)
             if file.exists():
                 file.rename(old)

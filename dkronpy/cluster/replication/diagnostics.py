@@ -143,13 +143,15 @@ def _capable_voters(view: ClusterView) -> list[PeerStatus]:
 
 def _has_outdated_member_id(member: PeerStatus, view: ClusterView) -> bool:
     """Return whether a member's disk was restored from before the member last joined, so that etcd ignores its vote."""
-    own, current = member.seats.get(member.name), pick_most_up_to_date(view.members).seats.get(member.name)
+    own = member.seats.get(member.name)
+    current = pick_most_up_to_date(view.members).seats.get(member.name)
     return None not in (own, current) and own != current
 
 
 def find_potential_quorum(view: ClusterView) -> list[PeerStatus]:
     """Return the running voters if they are enough to elect an etcd leader, and otherwise an empty list."""
-    capable, voters = _capable_voters(view), len(view.me.voters)
+    capable = _capable_voters(view)
+    voters = len(view.me.voters)
     return capable if rules.count_tolerated_failures(voters, voters - len(capable)) >= 0 else []
 
 
@@ -183,7 +185,8 @@ def explain_missing_quorum(view: ClusterView) -> str:
         return f"this server has no majority in the store: {reason}"
     if view.peers_without_progress:
         return f"the store has no majority, and this server waits to hear how new the data of {join_names(view.peers_without_progress)} is"
-    capable, answering = {member.name for member in _capable_voters(view)}, {server.name for server in view.others}
+    capable = {member.name for member in _capable_voters(view)}
+    answering = {server.name for server in view.others}
     missing = [name for name in view.me.voters if name not in capable]
     down = [name for name in missing if name not in answering and name != view.me.name]
     running = "".join(f" ({name}: {view.describe_problem(name)[:80]})" for name in missing if name in answering)

@@ -63,16 +63,19 @@ class EtcdBootstrap:
             if self._history is not None:
                 await self._history.continue_alone()
         finally:
-            self.is_requested, self._progress = False, ""
+            self.is_requested = False
+            self._progress = ""
 
     async def _move_to_etcd(self) -> None:
         """Move the store to a new etcd, of which this server is the only member."""
-        context, etcd = self._context, self._context.etcd
+        context = self._context
+        etcd = self._context.etcd
         program = await etcd.select_program(Membership())
         await etcd.prepare()
         log.info("another server asks to join: moving the store to etcd %s", program.version)
         context.directory.set_etcd_data_aside()
-        cluster, generation = context.membership.cluster, context.membership.generation
+        cluster = context.membership.cluster
+        generation = context.membership.generation
         membership = Membership(StoreStage.MEMBER, cluster, generation, era=new_id(), version=program.version)
         await etcd.start(program, membership, new=True)
         await etcd.wait_until_leader()
@@ -82,7 +85,8 @@ class EtcdBootstrap:
         def report_progress(copied: int) -> None:
             nonlocal reported_at
             if time.monotonic() - reported_at >= PROGRESS_LOG_INTERVAL_SECONDS:
-                reported_at, self._progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
+                reported_at = time.monotonic()
+                self._progress = f": {copied:,} records so far, and runs start meanwhile"
                 log.info("moving the store to etcd%s", self._progress)
 
         async with AsyncExitStack() as undo:
@@ -105,7 +109,9 @@ class EtcdBootstrap:
     def _switch_to(self, store: Store, copy: StoreCopy) -> Store | None:
         """Use the copy from now on, and return the original store. The mirror is not reloaded and the leader is not
         elected again: with 100,000 jobs, that would delay runs by 10 s."""
-        context, mirror, keys = self._context, self._context.mirror, self._context.mirror.keys
+        context = self._context
+        mirror = self._context.mirror
+        keys = self._context.mirror.keys
         base = revision_offset(context.membership)
         previous_store = context.store.set_backend(store, base)
         context.store.carry_over_guards(

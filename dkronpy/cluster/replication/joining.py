@@ -39,7 +39,8 @@ async def join_existing_store(context: ReplicationContext, get_join_error: Calla
         (lookup.timeout_seconds for lookup in context.settings.lookups), default=0
     )
     while True:
-        join_error, others = get_join_error(), await context.probe_all_servers()
+        join_error = get_join_error()
+        others = await context.probe_all_servers()
         target = rules.pick_join_target(context.me, others)
         if target is not None:
             _remember_cluster(context, target)
@@ -75,7 +76,8 @@ async def _request_membership(context: ReplicationContext, target: rules.PeerSta
     """Ask the target to add this server to etcd. Return None on success, or else the reason to try again."""
     if target.stage is StoreStage.OUTSIDE:
         raise ReplicationError(rules.describe_store_conflict(target, context.me))
-    settings, program = context.settings, await context.etcd.select_program(Membership(version=target.version))
+    settings = context.settings
+    program = await context.etcd.select_program(Membership(version=target.version))
     await context.etcd.prepare()
     request = MembershipRequest(
         context.name, context.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings)

@@ -124,7 +124,8 @@ class EtcdMaintenance:
 
     async def _record_working_version(self) -> None:
         """Remember that the running version works with this member's data, and keep its program."""
-        context, etcd = self._context, self._context.etcd
+        context = self._context
+        etcd = self._context.etcd
         version = etcd.process.version
         if version != context.membership.proven:
             await etcd.client.linearizable_revision()  # etcd may follow a leader before it has applied its log
@@ -136,7 +137,8 @@ class EtcdMaintenance:
     async def _is_restart_due(self) -> bool:
         """Return whether etcd needs a restart. An upgrade waits while a voter is absent, because the new version may be
         what broke that voter."""
-        context, etcd = self._context, self._context.etcd
+        context = self._context
+        etcd = self._context.etcd
         program, warning = await etcd.select_program_with_warning(context.membership)
         context.set_warning("etcd's version", warning)
         if rules.find_absent_voters(context.membership, context.members):
@@ -144,7 +146,8 @@ class EtcdMaintenance:
         return etcd.is_outdated(program, self._proxy())
 
     async def _restart(self, state: rules.EtcdState) -> None:
-        context, etcd = self._context, self._context.etcd
+        context = self._context
+        etcd = self._context.etcd
         if state.leads:
             await asyncio.sleep(2 * POLL_INTERVAL_SECONDS)  # Let the followers queue for the lock first.
         async with context.maintenance_lock():

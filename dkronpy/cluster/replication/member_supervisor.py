@@ -89,12 +89,10 @@ class MemberSupervisor:
                 for task in tasks:
                     task.cancel()
         finally:
-            context.etcd_error, context.progress_on_disk, context.differing_peers, context.is_deadlocked = (
-                "",
-                None,
-                (),
-                False,
-            )
+            context.etcd_error = ""
+            context.progress_on_disk = None
+            context.differing_peers = ()
+            context.is_deadlocked = False
             await self._proxy.close()
         return reason
 
@@ -133,7 +131,9 @@ class MemberSupervisor:
             context.etcd_state = None
 
     async def _keep_running(self) -> None:
-        context, etcd, now = self._context, self._context.etcd, time.monotonic()
+        context = self._context
+        etcd = self._context.etcd
+        now = time.monotonic()
         if etcd.process.is_running:
             return
         try:
@@ -156,8 +156,10 @@ class MemberSupervisor:
         context = self._context
         if context.etcd_error or time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
             context.caught_up_at = time.monotonic()  # The time without a quorum doesn't count as lag.
-        self._last_quorum_at, self._crashes = time.monotonic(), 0
-        context.etcd_error, context.progress_on_disk = "", None
+        self._last_quorum_at = time.monotonic()
+        self._crashes = 0
+        context.etcd_error = ""
+        context.progress_on_disk = None
         await self._membership_manager.refresh()
         context.save_membership(replace(context.membership, settled=True))
         self._joining = False
@@ -279,7 +281,8 @@ class MemberSupervisor:
     async def _restart_if_outdated(self) -> None:
         """Stop an etcd whose version or options are outdated; the next step starts it again. Without a quorum, the
         maintenance lock is not needed."""
-        context, etcd = self._context, self._context.etcd
+        context = self._context
+        etcd = self._context.etcd
         try:
             program = await etcd.select_program(context.membership)
         except ReplicationError as error:

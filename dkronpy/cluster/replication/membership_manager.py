@@ -44,10 +44,8 @@ class MembershipManager:
         """Return etcd's members, and remember what a restart needs to know about them."""
         context = self._context
         etcd_members = await context.etcd.client.list_members(linearizable=linearizable)
-        names, known = (
-            {etcd_member.name for etcd_member in etcd_members},
-            context.membership.addresses | context.probe.addresses,
-        )
+        names = {etcd_member.name for etcd_member in etcd_members}
+        known = context.membership.addresses | context.probe.addresses
         seen_versions = [member.etcd.version for member in context.members if member.etcd is not None]
         # An absent member may still run the oldest version that was seen before.
         if rules.find_absent_voters(context.membership, context.members):
@@ -65,7 +63,8 @@ class MembershipManager:
 
     async def admit(self, request: MembershipRequest) -> PeerResponse:
         """Add the requesting server as a learner. An existing member with the same name is replaced."""
-        context, client = self._context, self._context.etcd.client
+        context = self._context
+        client = self._context.etcd.client
         async with self._change_lock:
             etcd_members = await self._fetch_current_members()
             if problem := versions.why_incompatible(request.version, context.membership.version):
@@ -148,7 +147,8 @@ class MembershipManager:
     async def _remove_with_retries(self, etcd_member: EtcdMember) -> None:
         """Remove a member. Each attempt first checks whether the member still exists, because etcd may report a failure
         and carry out the request later, for example during an election."""
-        client, deadline = self._context.etcd.client, time.monotonic() + REMOVAL_TIMEOUT_SECONDS
+        client = self._context.etcd.client
+        deadline = time.monotonic() + REMOVAL_TIMEOUT_SECONDS
         while True:
             try:
                 if any(other.id == etcd_member.id for other in await client.list_members(linearizable=True)):
@@ -202,7 +202,8 @@ class MembershipManager:
 
     async def correct_addresses(self) -> None:
         """Update the URLs in etcd of the members whose addresses have changed."""
-        context, client = self._context, self._context.etcd.client
+        context = self._context
+        client = self._context.etcd.client
         urls = {member.name: member.url for member in context.members}
         for name, url in urls.items():
             etcd_members = context.membership.seats

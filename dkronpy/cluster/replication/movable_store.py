@@ -63,7 +63,9 @@ class MovableStore(Store):
     def set_backend(self, store: Store | None, offset: int = 0) -> Store | None:
         """Switch to an open store, whose revisions get `offset` added. Return the previous store for the caller to
         close."""
-        previous, self._store, self._offset = self._store, store, offset
+        previous = self._store
+        self._store = store
+        self._offset = offset
         self._carried_guards = {}
         if store is not None:
             self.max_parts = store.max_parts

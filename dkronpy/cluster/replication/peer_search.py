@@ -91,7 +91,8 @@ async def _join_addresses(gossip: Gossip, addresses: list[GossipAddress]) -> Non
 async def reject_cloned_directory(context: ReplicationContext, name: str) -> None:
     """Raise ReplicationError if the data directory is a copy of that of the server `name`, which is running. Two etcds
     with the same id would confuse the others, and two single servers would run every job twice."""
-    membership, own = context.membership, context.settings.advertise_rpc_addr
+    membership = context.membership
+    own = context.settings.advertise_rpc_addr
     members = await context.probe.fetch_statuses(membership.addresses.items(), CONTACT_TIMEOUT_SECONDS)
     other_addresses = {membership.address, *(member.sees.get(name, "") for member in members)} - {"", own}
     for address in sorted(other_addresses):

@@ -43,7 +43,8 @@ _MAX_LISTED_JOBS: Final = 20
 
 async def validate_recovery(context: ReplicationContext, gossip: Gossip, request: RecoveryRequest) -> None:
     """Raise ReplicationError if this server should not continue alone."""
-    deadline, snapshot = time.monotonic() + MAX_PEER_WAIT_SECONDS, request.file is not None
+    deadline = time.monotonic() + MAX_PEER_WAIT_SECONDS
+    snapshot = request.file is not None
     while True:
         await peer_search.contact_seeds(gossip)
         await context.probe_all_servers()
@@ -66,7 +67,8 @@ async def validate_recovery(context: ReplicationContext, gossip: Gossip, request
 
 async def plan_recovery(context: ReplicationContext, request: RecoveryRequest) -> RecoveryPlan:
     """Return what a recovery would do now, and change nothing. Raises ReplicationError."""
-    keys, now = Keys(context.settings.keyspace), context.now()
+    keys = Keys(context.settings.keyspace)
+    now = context.now()
     fires: dict[str, int] = {}
     with TemporaryDirectory(dir=context.directory.path) as folder:
         async with _open_temporary_copy(context, Path(folder), request, running=True) as (_, store):
@@ -126,7 +128,8 @@ async def _open_temporary_copy(
 ) -> AsyncGenerator[tuple[Path, Store]]:
     """Copy the records to recover from to a file in the folder, and open it. `running` says whether this server still
     uses its store. Raises ReplicationError."""
-    directory, keys = context.directory, Keys(context.settings.keyspace)
+    directory = context.directory
+    keys = Keys(context.settings.keyspace)
     file = None
     try:
         if request.file is not None:

@@ -142,7 +142,8 @@ def _rank(server: PeerStatus, all_servers: Sequence[PeerStatus]) -> tuple[bool, 
 
 def find_foreign_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the servers that have another store, which is not obsolete. The highest in rank comes first."""
-    all_servers, peers = [me, *others], find_peers(me, others)
+    all_servers = [me, *others]
+    peers = find_peers(me, others)
     store_owners = [
         other for other in others if other.stage is not StoreStage.NEW and other not in peers and not other.is_obsolete
     ]

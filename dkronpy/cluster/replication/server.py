@@ -114,7 +114,8 @@ class Replication:
 
     async def open(self, dialer: Dialer) -> None:
         """Load the saved membership, and prepare its store. Raises ReplicationError, StoreError and OSError."""
-        context, settings = self.context, self.context.settings
+        context = self.context
+        settings = self.context.settings
         context.probe.dialer = dialer
         context.membership = membership = context.directory.load_membership()
         if context.directory.etcd.exists():
@@ -223,7 +224,8 @@ class Replication:
 
     def _full_status(self) -> PeerStatus:
         """Return this server's status, including the fields that come from outside this package."""
-        dependencies, faults = self._dependencies, self._dependencies.faults()
+        dependencies = self._dependencies
+        faults = self._dependencies.faults()
         own = [fault for part, texts in faults.items() if part not in _SEPARATELY_REPORTED_PARTS for fault in texts]
         return replace(
             self.context.me,
@@ -324,7 +326,8 @@ class Replication:
         await control_socket.serve(self.context.directory, self._handle_recovery_request)
 
     async def _search_for_peers(self) -> None:
-        context, gossip = self.context, self._dependencies.gossip
+        context = self.context
+        gossip = self._dependencies.gossip
         if not self._has_contacted_nodes:
             await peer_search.contact_known_nodes(context, gossip)
             self._has_contacted_nodes = True
@@ -335,7 +338,8 @@ class Replication:
         """Decide whether this server may lead, given what it has last heard of the others."""
         context = self.context
         context.track_recoveries()
-        me, others = context.me, context.probe.others
+        me = context.me
+        others = context.probe.others
         context.set_warning("rival", rules.describe_foreign_store(me, others))
         if not self._has_contacted_nodes:
             ineligible_reason = "this server looks for the nodes that it knew"
@@ -364,7 +368,8 @@ class Replication:
 
     def _use_store(self, store: Store) -> Store | None:
         """Switch the server to this store. Return the previous store, which the caller has to close."""
-        context, history = self.context, self._dependencies.history
+        context = self.context
+        history = self._dependencies.history
         if history is not None and not self.is_alone:
             history.follow_era(context.membership.era)
         previous = context.store.set_backend(store, revision_offset(context.membership))
@@ -380,7 +385,8 @@ class Replication:
 
     async def _discard_store(self, reason: str, *, was_member: bool = False) -> None:
         """Stop using the store, in order to rejoin the other servers. A former member keeps a backup of its etcd."""
-        context, others = self.context, self.context.probe.others
+        context = self.context
+        others = self.context.probe.others
         log.warning("this server joins the cluster anew: %s", reason)
         former = context.membership
         keeps_cluster_id = context.me.used and (
@@ -418,7 +424,8 @@ class Replication:
     # ---- alone
 
     async def _run_alone(self) -> None:
-        context, dependencies = self.context, self._dependencies
+        context = self.context
+        dependencies = self._dependencies
         if not context.store.has_backend:  # a recovery has failed
             self._use_store(await self._open_sqlite_store())
         if dependencies.history is not None:
@@ -468,7 +475,9 @@ class Replication:
 
     async def _recover(self, pending: _PendingRecovery) -> None:
         """Continue the cluster alone, with the records of this server's store or of a snapshot."""
-        context, directory, request = self.context, self.context.directory, pending.request
+        context = self.context
+        directory = self.context.directory
+        request = pending.request
         self._recovery = None
         try:
             if request.file is None or self.is_alone:

@@ -254,7 +254,8 @@ class RpcChannel(Generic[In]):
         for data in self._queue:
             if count and (size + len(data) > MAX_FRAME_BYTES // 2 or count == 0xFFFF):
                 break
-            size, count = size + len(data), count + 1
+            size = size + len(data)
+            count = count + 1
         body = b"".join(self._queue[:count])
         del self._queue[:count]
         self._queued_bytes -= size
@@ -327,7 +328,8 @@ async def client_handshake(
     socket: ClientWebSocketResponse, kind: str, node: str, keys: KeyProvider, message_type: Any
 ) -> RpcChannel[Any]:
     """Perform the client's handshake. `message_type` is the union of what the server may send. Raises ChannelError."""
-    key, nonce = primary_key(keys()), os.urandom(NONCE_BYTES)
+    key = primary_key(keys())
+    nonce = os.urandom(NONCE_BYTES)
     hello = _encode(ClientHello(kind, PROTOCOL_OLDEST, PROTOCOL_NEWEST, node, nonce, key_hint(key, nonce)))
     sent_at = time.time_ns()
     await socket.send_bytes(hello)
@@ -363,7 +365,8 @@ async def server_handshake(
     if hello.kind != kind:
         refusal = f"this connection is for {kind}, not {hello.kind[:40]}"
     elif version < max(hello.oldest, PROTOCOL_OLDEST):
-        ours, theirs = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}", f"{hello.oldest}-{hello.newest}"
+        ours = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}"
+        theirs = f"{hello.oldest}-{hello.newest}"
         refusal = f"protocol versions {theirs} are not supported here, only {ours}"
     welcome = ServerHello(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
     key = find_hinted_key(keys(), hello.hint, hello.nonce)

@@ -59,7 +59,8 @@ def load_credentials(files: RpcTlsFiles) -> RpcCredentials:
 
 
 def _validate_files(files: RpcTlsFiles) -> RpcCredentials:
-    chain, authorities = files.certificate.certificates(), files.authority.certificates()
+    chain = files.certificate.certificates()
+    authorities = files.authority.certificates()
     check_validity_period(f"{files.certificate}: the certificate", chain[0])
     files.key.check_key_of(files.certificate, chain[0])
     signers = [authority for authority in authorities if any(_is_issued_by(link, authority) for link in chain)]
@@ -95,7 +96,8 @@ def _create_contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext
 
 def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
     """Do a TLS handshake between the two contexts. Raises BadCertificateError."""
-    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    to_server = ssl.MemoryBIO()
+    to_client = ssl.MemoryBIO()
     ends = [client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)]
     try:
         while ends:

@@ -78,7 +78,8 @@ def build_trigger_env(
 
     Raises SpecError that names each missing, unknown or invalid parameter."""
     known = {parameter.name: parameter for parameter in parameters}
-    run_env, errors = dict(env), list[tuple[str, str]]()
+    run_env = dict(env)
+    errors = list[tuple[str, str]]()
     for name in values:
         if name not in known:
             hint = f"it has {', '.join(known)}" if known else "it has none; pass other variables as env"

@@ -160,7 +160,9 @@ def _check_object(
 def _check_options(job: dict[Any, Any], top_level: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield a problem for each option that the job's executor or processor does not read. The options of an unknown
     executor can't be checked."""
-    executor, config, configs = job.get("executor"), job.get("executor_config"), job.get("processors")
+    executor = job.get("executor")
+    config = job.get("executor_config")
+    configs = job.get("processors")
     description = _find_executor(executor)
     if isinstance(config, dict) and (not executor or description or _find_executor(as_choice(executor))):
         known = _executor_options(description)

@@ -33,7 +33,8 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
         return data, []
     job: dict[str, Any] = data
     errors: list[tuple[str, str]] = []
-    config, processors = job.get("executor_config"), job.get("processors")
+    config = job.get("executor_config")
+    processors = job.get("processors")
     executor = job.get("executor")
     if (
         isinstance(executor, str)

@@ -64,11 +64,13 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 
 def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edit]) -> None:
     """Switch the job to the last of these edits. All its past fires must have been decided."""
-    backlog, state = scheduler.backlogs[name], scheduler.state(name)
+    backlog = scheduler.backlogs[name]
+    state = scheduler.state(name)
     if not edits:
         del scheduler.backlogs[name]
         return
-    since, newest = edits[-1].since, edits[-1].job
+    since = edits[-1].since
+    newest = edits[-1].job
     scheduler.queue.changed = True
     settled = scheduler.decided_fires(name, edits)
     if _parent_conditions(backlog.adopted) != _parent_conditions(newest):

@@ -56,7 +56,8 @@ def find_broken_ancestors(
 
 def is_urgent(job: Job, job_of: JobLookup, dependents: Mapping[str, Collection[str]]) -> bool:
     """Return whether the job is urgent, or an urgent job can't run unless this job succeeds."""
-    queue, seen = [job], {job.name}
+    queue = [job]
+    seen = {job.name}
     for current in queue:
         if current.notify.level is Urgency.URGENT:
             return True

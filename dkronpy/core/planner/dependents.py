@@ -66,7 +66,8 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
             continue
         parent = ParentRun(run.job, run.group, run.ended_at)
         while run.dependents and step.has_room(3):
-            name, run.dependents = run.dependents[0], run.dependents[1:]
+            name = run.dependents[0]
+            run.dependents = run.dependents[1:]
             trigger_dependent(scheduler, step, name, parent, now)
         step.put_run(run)
         if not run.dependents:

@@ -37,7 +37,8 @@ def amend_dkron_job(document: _Json, *, stored: bool = False) -> tuple[_Json, No
 
     `stored` says that the job comes from Dkron's store or a backup, so nobody can correct it first. Then it is also
     made to fit this server's limits, and a job that could never run in Dkron does not run here either."""
-    job, notes = {**document}, Notes()
+    job = {**document}
+    notes = Notes()
     if isinstance(config := job.get("executor_config"), dict):
         job["executor_config"] = amend_executor_config(str(job.get("executor")), config, notes)
     if isinstance(processors := job.get("processors"), dict):
@@ -145,7 +146,8 @@ def _amend_times(job: _Json, notes: Notes, *, stored: bool) -> None:
     if job.get("timezone") == "Local":
         job["timezone"] = ""
         notes.append(("timezone", "is Go's name for the server's zone, so it is left empty, which means the same"))
-    text, hashed = job.get("schedule"), str(job.get("hash_id") or job.get("name"))
+    text = job.get("schedule")
+    hashed = str(job.get("hash_id") or job.get("name"))
     as_dkron = job.get("hash") in (None, HashMethod.INDEPENDENT)  # dsari has the seconds last
     if isinstance(text, str) and as_dkron and (schedule := amend_schedule(text, hashed)):
         job["schedule"] = schedule.text
@@ -158,7 +160,8 @@ def _amend_times(job: _Json, notes: Notes, *, stored: bool) -> None:
             notes.append((field, "is outside the years 1970 … 2262, so it is ignored"))
         elif side and stored:
             _disable(job, field, "is outside the years 1970 … 2262", notes)
-    starts, expires = _parse_time(job.get("starts_at")), _parse_time(job.get("expires_at"))
+    starts = _parse_time(job.get("starts_at"))
+    expires = _parse_time(job.get("expires_at"))
     if stored and starts and expires and starts >= expires:
         _disable(job, "expires_at", "is not later than starts_at", notes)
 
@@ -210,7 +213,8 @@ def _fit_to_limits(job: _Json, notes: Notes) -> None:
             if number >= MAX_MAP_ENTRIES or not 0 < len(key) <= MAX_TEXT_CHARS or len(str(value)) > longest:
                 effect = ""
                 if field == "tags":  # without the tag, the job would run on more nodes
-                    job["disabled"], effect = True, ", and the job is disabled"
+                    job["disabled"] = True
+                    effect = ", and the job is disabled"
                 _amend(job, field, key, Amendment(None, f"can't be stored here, so it is left out{effect}"), notes)
     unreadable = dict(options_as_text(job)[1])
     for option, value in _get_object(job, "executor_config").items():

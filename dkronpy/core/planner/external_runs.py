@@ -83,7 +83,8 @@ def apply_reports(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 
 
 def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, report: HostReport, now: TimeNs) -> None:
-    run, job = scheduler.runs.get((name, report.group)), scheduler.jobs.get(name)
+    run = scheduler.runs.get((name, report.group))
+    job = scheduler.jobs.get(name)
     if run is None:
         if job is None or report.at < job.created or not job.is_external:
             _delete_report(scheduler, step, name, id)
@@ -144,7 +145,8 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
     """Find the fire that a run belongs to, and remove its placeholder or record.
 
     Return the fire, or 0 if the run has none, and the group of the missed record that the run replaces, or 0."""
-    started, missed = report.local or report.started or report.finished or report.at, report.missed
+    started = report.local or report.started or report.finished or report.at
+    missed = report.missed
     upcoming = _next_undecided_fire(scheduler, job, started)
     waiting = {
         scheduler.runs.placeholder(job.name, group).fire: group for group in scheduler.queue.by_job.get(job.name, ())
@@ -228,7 +230,8 @@ def check_external_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> N
 
 def _may_leave_store(scheduler: SchedulerState, run: Run, now: TimeNs) -> bool:
     """Return whether the history has the run, and neither a repeated report nor its fire can still arrive."""
-    execution, head = run.first, scheduler.timeline.peek()
+    execution = run.first
+    head = scheduler.timeline.peek()
     decided = run.job not in scheduler.backlogs and (head is None or head[0] > execution.fire)
     return (
         run.is_fully_archived

@@ -42,9 +42,11 @@ class Blocker:
         self, run: Execution, state: State, *, not_before: TimeNs = 0, finished: TimeNs | None = None
     ) -> Execution:
         """Return a copy of the run's record with the given state and this reason."""
-        obstacle, error = None, self.detail or ""
+        obstacle = None
+        error = self.detail or ""
         if isinstance(error, Obstacle):
-            obstacle, error = error, describe_obstacle(error)
+            obstacle = error
+            error = describe_obstacle(error)
         return msgspec.structs.replace(
             run,
             state=state,

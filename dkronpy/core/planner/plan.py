@@ -88,7 +88,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     small_runs_only = scheduler.last_step_was_full
     scheduler.last_step_was_full = not small_runs_only and not step.has_room(4)
     # Due fires come last, so they can fill the step without starving the rest. Their share was kept free above.
-    step.max_changes, step.max_bytes = max_changes, MAX_STEP_BYTES
+    step.max_changes = max_changes
+    step.max_bytes = MAX_STEP_BYTES
     _start_due_fires(scheduler, step, now)
     scheduler.hold.finish(step)  # This is last, because it must see every changed job state.
     if step.is_empty:
@@ -221,7 +222,8 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
 
     A fire that a wrong clock has dispatched early is forgotten instead. Its record would outlive the job's
     history, and a new job of this name must be able to run the fire when it is due."""
-    run, state = scheduler.runs[execution.job, execution.group], scheduler.state(execution.job)
+    run = scheduler.runs[execution.job, execution.group]
+    state = scheduler.state(execution.job)
     early = early_fires(state)
     is_sole_execution = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
     if state.early is not None and is_sole_execution and execution.fire > now and contains_fire(early, execution.fire):
@@ -238,9 +240,11 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
 def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """End the execution if it may no longer be dispatched, and return whether it was ended."""
     if scheduler.is_from_trial_restore(execution.fire):
-        reason, state = Reason.PAUSED, State.SKIPPED
+        reason = Reason.PAUSED
+        state = State.SKIPPED
     elif is_dispatch_expired(scheduler, job, execution, now):
-        reason, state = Reason.OUTSIDE_WINDOW, State.MISSED
+        reason = Reason.OUTSIDE_WINDOW
+        state = State.MISSED
     else:
         return False
     end_execution(scheduler, step, Blocker(reason).apply_to(execution, state, finished=now), now)

@@ -21,7 +21,8 @@ MAX_DECLINED_BYTES: Final = 10_000
 def reassign(scheduler: SchedulerState, step: Step, execution: Execution, reason: str) -> bool:
     """Move a dispatched execution to another node, as the same attempt, and return whether that was possible. The
     caller must be sure that the execution has not started on the old node, and never will."""
-    job, run = scheduler.job_of(execution), scheduler.runs[execution.job, execution.group]
+    job = scheduler.job_of(execution)
+    run = scheduler.runs[execution.job, execution.group]
     if job is None or execution.key in scheduler.kills or not _may_change_node(job, execution):
         return False
     declined = Declined(execution.node, reason[:MAX_REASON_CHARS])

@@ -167,8 +167,10 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
         if run.first.counts_as_missed:
             step.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
         return
-    state, status = scheduler.state(job.name), run.status()
-    success, newest = status is JobStatus.SUCCESS, run.group >= state.status_group
+    state = scheduler.state(job.name)
+    status = run.status()
+    success = status is JobStatus.SUCCESS
+    newest = run.group >= state.status_group
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
         state = msgspec.structs.replace(state, status=status, status_group=group, check=run.worst_check_status())
@@ -216,7 +218,8 @@ def count_missed(scheduler: SchedulerState, step: Step, result: Execution) -> No
 
 def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a missed run, which is not counted yet."""
-    state, group = scheduler.state(job.name), max(result.group, result.last)
+    state = scheduler.state(job.name)
+    group = max(result.group, result.last)
     newest = group >= state.status_group
     if newest:
         state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=group)
@@ -237,7 +240,8 @@ def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
         key = execution.key
         reported = key in scheduler.inbox.reports_sent
         scheduler.inbox.reports_sent.discard(key)
-        run, current = scheduler.runs.of_execution(key), scheduler.runs.execution(key)
+        run = scheduler.runs.of_execution(key)
+        current = scheduler.runs.execution(key)
         if run is None or current is None:
             continue
         if reported and current.without_details == execution.without_details:
@@ -259,7 +263,8 @@ def with_result(
 ) -> Execution:
     """Return the execution with the node's result. `returned_chars` is the amount of data that the run's other
     executions have returned. If the execution was `lost`, `Execution.replaced` notes that."""
-    error, data = report.error, report.data
+    error = report.error
+    data = report.data
     exited_by_itself = report.state in (State.SUCCESS, State.FAILED)
     if len(data) > MAX_RETURN_DATA_CHARS - returned_chars:
         data = ""

@@ -289,7 +289,8 @@ class SchedulerState(JobDefinitions):
         for name, runs in self.imported_runs.items():
             if name in self.backlogs or name in self.upcoming_edits:
                 continue
-            statistics, (origin, digested) = self.state(name).figures, self.digest_position(name)
+            statistics = self.state(name).figures
+            origin, digested = self.digest_position(name)
             undigested = statistics.observed - (digested if origin == statistics.origin else 0)
             if undigested + len(runs.executions) <= MAX_RECENT_OBSERVATIONS:
                 yield name

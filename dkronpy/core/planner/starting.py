@@ -40,7 +40,10 @@ _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, now: TimeNs) -> None:
     """Start the run of a decision. If it overlaps with other runs, its concurrency groups are full or it has no node,
     queue the run or record why it doesn't start."""
-    job, fire, trigger, group = decision.job, decision.fire, decision.trigger, decision.group
+    job = decision.job
+    fire = decision.fire
+    trigger = decision.trigger
+    group = decision.group
     if group is None:
         # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
         group = scheduler.unused_run_id(job.name, max(fire, job.created))
@@ -168,7 +171,8 @@ def _queue_refusal(
         if trigger in FIRE_TRIGGERS:
             queued = fires
         else:
-            queued, max_queued = queued - fires, max(max_queued, MAX_QUEUED_TRIGGERS)
+            queued = queued - fires
+            max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
         case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _runs_only_backfills(scheduler, job):
             return None  # A backfill must not cause a current fire to be skipped.

@@ -80,7 +80,8 @@ def may_run_on(role: Role, node: Member) -> bool:
     )
     if not (tagged and role.users and node.limits is not None and node.limits.users):
         return tagged
-    role_users, allowed = [pattern.partition(":")[0] for pattern in role.users], node.limits.users
+    role_users = [pattern.partition(":")[0] for pattern in role.users]
+    allowed = node.limits.users
     return any(matches_any(name, allowed) for name in role_users) or any(
         matches_any(name, role_users) for name in allowed
     )

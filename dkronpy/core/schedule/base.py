@@ -196,7 +196,8 @@ class CombinedSchedule(msgspec.Struct, frozen=True):
             return self.parts[0].schedule.count(after, until)
         total = 0
         while (fire := self.next(after)) is not None and fire <= until:
-            total, after = total + 1, fire
+            total = total + 1
+            after = fire
         return total
 
     def sources(self, fire: TimeNs) -> Sequence[FireSource]:

@@ -140,7 +140,8 @@ class _VEvent:
 
     def spans(self, overrides: Iterable[_VEvent]) -> tuple[FixedSpans | RecurringSpans, ...]:
         """Return what the event covers, without the occurrences that ``overrides`` replace."""
-        start, length = self.start(), self.length()
+        start = self.start()
+        length = self.length()
         zone = start.zone or self._zone
         replaced = [
             (_occurrence_time(moment, start, zone), override)

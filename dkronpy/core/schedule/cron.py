@@ -64,7 +64,9 @@ def expand_field(text: str, field: CronField) -> CronValues:
 
     croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError.
     """
-    mask, last, nth = 0, False, list[tuple[int, int]]()
+    mask = 0
+    last = False
+    nth = list[tuple[int, int]]()
     text = text.upper().replace("?", "*")
     for item in text.split(","):
         if field is DAY_OF_MONTH_FIELD and item == "L":
@@ -72,10 +74,8 @@ def expand_field(text: str, field: CronField) -> CronValues:
         elif field is WEEKDAY_FIELD and (
             match := _NTH_PATTERN.fullmatch(item) or _LAST_WEEKDAY_PATTERN.fullmatch(item)
         ):
-            weekday, number = (
-                parse_field_value(field, match[1] or match[2]) % 7,
-                LAST_IN_MONTH if "L" in item[:2] else int(item[-1]),
-            )
+            weekday = parse_field_value(field, match[1] or match[2]) % 7
+            number = LAST_IN_MONTH if "L" in item[:2] else int(item[-1])
             if number > 5 or "#0" in item:
                 raise invalid_item_error(field, item, "a month has at most five of each weekday: write #1 to #5")
             nth.append((weekday, number))
@@ -101,7 +101,8 @@ def _validate_item(field: CronField, item: str) -> str:
         raise invalid_item_error(field, item, f"the step must be from 1 to {size}{interval}")
     if end is None:
         return item if start == "*" else item.replace(start, str(parse_field_value(field, start)), 1)
-    low, high = parse_field_value(field, start), parse_field_value(field, end)
+    low = parse_field_value(field, start)
+    high = parse_field_value(field, end)
     if field is WEEKDAY_FIELD and end == "SUN" and low:
         high = 7  # FRI-SUN
     if low > high:
@@ -234,13 +235,15 @@ class CronDays(msgspec.Struct, frozen=True, gc=False):
         """Return how many days of the set are in [first, end)."""
         if self.has_every_day:
             return end - first
-        month, total = _month_index(date.fromordinal(first + EPOCH_ORDINAL)), 0
+        month = _month_index(date.fromordinal(first + EPOCH_ORDINAL))
+        total = 0
         while first < end:
             after = _FIRST_DAYS[month + 1]
             if self.months[month]:
                 days = self.day_masks[_MONTH_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
                 total += (days & ((1 << min(after, end) - first) - 1)).bit_count()
-            first, month = after, month + 1
+            first = after
+            month = month + 1
         return total
 
 

@@ -88,7 +88,8 @@ def _describe_rules(text: str) -> str:
     for line in lines:
         if line.startswith("RRULE:"):
             parts = dict(part.split("=", 1) for part in line[6:].rstrip(";").split(";"))
-            unit, interval = _FREQUENCY_UNITS[parts["FREQ"]], int(parts.get("INTERVAL", "1"))
+            unit = _FREQUENCY_UNITS[parts["FREQ"]]
+            interval = int(parts.get("INTERVAL", "1"))
             every = f"every {unit}" if interval == 1 else f"every {interval} {unit}s"
             clauses = [every]
             for key, template in _RULE_PART_TEMPLATES.items():

@@ -40,7 +40,8 @@ def weekday_change_note(schedule: str, job: str) -> str:
     if len(words) not in (5, 6) or words[4].upper() != "H":
         return ""
     hashed = dsari_crc(job) >> WEEKDAY_FIELD.croniter_index
-    old_day, new_day = hashed % 8 % 7, hashed % 7
+    old_day = hashed % 8 % 7
+    new_day = hashed % 7
     if old_day == new_day:
         return ""
     words[4] = WEEKDAY_FIELD.names.split()[old_day]
@@ -73,15 +74,18 @@ def _resolve_item(item: str, field: CronField, job: str, hash: HashMethod) -> st
     size = field.modulus if field is WEEKDAY_FIELD else field.high - field.low + 1
     if step and not 1 <= int(step) <= size:
         raise invalid_item_error(field, item, f"the step must be from 1 to {size}")
-    low, high = field.low, field.low + size - 1
+    low = field.low
+    high = field.low + size - 1
     if first:
-        start, end = parse_field_value(field, first), parse_field_value(field, last)
+        start = parse_field_value(field, first)
+        end = parse_field_value(field, last)
         if field is WEEKDAY_FIELD and last == "SUN" and start:
             end = 7  # FRI-SUN
         if start > end:
             fix = f"write {kind}({first}-{high}) or {kind}({low}-{last})" if not step else "it can't have a step"
             raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {fix}")
-        low, high = start, end
+        low = start
+        high = end
     if kind == "H" and hash is HashMethod.DSARI:
         value = _dsari_value(
             field, dsari_crc(job) >> field.croniter_index, low, high, int(step or 0), ranged=first is not None

@@ -107,7 +107,8 @@ def parse_components(text: str) -> IcalComponent:
         match = time_match or _PROPERTY_PATTERN.fullmatch(line)
         if match is None:
             continue
-        name, value = match[1].upper(), match[3].strip()
+        name = match[1].upper()
+        value = match[3].strip()
         if name == "BEGIN":
             if len(path) > MAX_COMPONENT_DEPTH:
                 raise ScheduleError(
@@ -163,7 +164,8 @@ def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
         elif line.strip():
             if pieces:
                 yield first, "".join(pieces).strip()
-            pieces, first = [line], number
+            pieces = [line]
+            first = number
     if pieces:
         yield first, "".join(pieces).strip()
 

@@ -77,7 +77,9 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
         match = _LINE_PATTERN.fullmatch(line)
         if match is None:
             raise ScheduleError(f"{line[:40]!r} is not allowed: write DTSTART, RRULE, RDATE or EXDATE lines")
-        name, parameters, value = match[1].upper(), match[2], match[3]
+        name = match[1].upper()
+        parameters = match[2]
+        value = match[3]
         if name == "RRULE":
             if parameters:
                 raise ScheduleError(f"RRULE has no parameters: remove {parameters!r}")
@@ -183,7 +185,9 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
     week_start = _parse_choice(parts, "WKST", _WEEKDAY_NAMES, 0)
     day_parts = _parse_day_parts(parts, frequency, start, week_start)
     real_time = frequency >= Frequency.HOURLY
-    hour, minute, second = start % DAY_SECONDS // 3600, start % 3600 // 60, start % 60
+    hour = start % DAY_SECONDS // 3600
+    minute = start % 3600 // 60
+    second = start % 60
     rule = Recurrence(
         frequency=frequency,
         interval=interval,
@@ -218,7 +222,8 @@ def _nth_match(rule: Recurrence, count: int) -> int:
         following = rule.next(time)
         if following is None:
             break
-        last, time = following, following + 1
+        last = following
+        time = following + 1
     return last
 
 
@@ -248,8 +253,10 @@ def _parse_frequency(parts: Mapping[str, str]) -> Frequency:
 def _parse_day_parts(parts: Mapping[str, str], frequency: Frequency, start: int, week_start: int) -> DayParts | None:
     """Return the parts that select days, with defaults from the start; None for every day."""
     weekdays = _parse_weekdays(parts, frequency)
-    days_of_month, days_of_year = _parse_numbers(parts, "BYMONTHDAY"), _parse_numbers(parts, "BYYEARDAY")
-    months, weeks = _parse_numbers(parts, "BYMONTH"), _parse_numbers(parts, "BYWEEKNO")
+    days_of_month = _parse_numbers(parts, "BYMONTHDAY")
+    days_of_year = _parse_numbers(parts, "BYYEARDAY")
+    months = _parse_numbers(parts, "BYMONTH")
+    weeks = _parse_numbers(parts, "BYWEEKNO")
     if frequency <= Frequency.WEEKLY and not (weekdays or days_of_month or days_of_year or weeks):
         start_date = date.fromordinal(start // DAY_SECONDS + EPOCH_ORDINAL)
         if frequency is Frequency.WEEKLY:

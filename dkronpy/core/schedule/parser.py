@@ -152,7 +152,8 @@ def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...
     if name == "@minutely" or (name in _CRON_NAMES and hash is HashMethod.INDEPENDENT):
         words = ["0", *_CRON_NAMES[name].split()]
     elif name in _HASHED_NAMES:
-        words, hash = ["H", *_HASHED_NAMES[name].split()], HashMethod.INDEPENDENT
+        words = ["H", *_HASHED_NAMES[name].split()]
+        hash = HashMethod.INDEPENDENT
     elif is_icalendar(text) or (name.startswith("@") and hash is HashMethod.INDEPENDENT):
         return None
     elif hash is HashMethod.DSARI:

@@ -131,8 +131,10 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
 
     def _next_by_position(self, time: int) -> int | None:
         """Return the first time at or after ``time`` that ``positions`` selects in its period."""
-        begin, end = self._period_start(self._period_index(time)), self._period_end(time)
-        first, last = begin // DAY_SECONDS, (end - 1) // DAY_SECONDS
+        begin = self._period_start(self._period_index(time))
+        end = self._period_end(time)
+        first = begin // DAY_SECONDS
+        last = (end - 1) // DAY_SECONDS
         if self.frequency is Frequency.WEEKLY:
             first = max(first, self.start // DAY_SECONDS)  # As in dateutil, the first week begins at the rule's start.
         days: list[int] = []

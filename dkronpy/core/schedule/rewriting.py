@@ -37,13 +37,15 @@ def move_schedule(
 
     Raises ScheduleError if no single schedule has these fires."""
     source = parse(text, timezone, job=job, hash=hash).sources(fire)[0]
-    schedule, zone = source.schedule, source.schedule.zone
+    schedule = source.schedule
+    zone = source.schedule.zone
     rest = _ZONE_PREFIX_PATTERN.sub("", text.strip(), count=1)
     second = to // SECOND
     shift = zone.to_local(second) - zone.to_local(source.time // SECOND)
     match schedule:
         case OneTimeSchedule():
-            name, grace = rest.split()[0], rest.partition("<")[2]
+            name = rest.split()[0]
+            grace = rest.partition("<")[2]
             new = f"{name} {zone.at(second * SECOND).isoformat()}" + (f" <{grace}" if grace else "")
         case IntervalSchedule():
             new = _cron_text(_interval_fields(schedule.interval // SECOND, zone, second), hash)
@@ -124,7 +126,8 @@ def _shift_cron(text: str, schedule: CronSchedule, shift: int, job: str, hash: H
 def _shift_days(fields: Sequence[str], shift: int) -> dict[CronField, set[int]]:
     """Return the field that selects the days, with its values ``shift`` days later."""
     *_, day, month, weekday = map(expand_field, fields, CRON_FIELDS)
-    days, weekdays = set_bits(day.mask), set_bits(weekday.mask)
+    days = set_bits(day.mask)
+    weekdays = set_bits(weekday.mask)
     if (
         len(days) == DAY_OF_MONTH_FIELD.high
         and day.starts_with_star
@@ -142,7 +145,8 @@ def _shift_days(fields: Sequence[str], shift: int) -> dict[CronField, set[int]]:
 def _interval_fields(interval: int, zone: Zone, second: int) -> list[str]:
     """Return six cron fields that fire every ``interval`` seconds, including at ``second``. They replace ``@every``,
     which can't be shifted."""
-    local, size = zone.to_local(second) % DAY_SECONDS, 1
+    local = zone.to_local(second) % DAY_SECONDS
+    size = 1
     fields: list[str] = []
     for field in _TIME_FIELDS:
         step = min(max(interval // size, 1), field.modulus)

@@ -39,7 +39,8 @@ def zone_time_formatter(timezone: str, now: TimeNs) -> TimeFormatter:
 def format_since(job: Job | None, now: TimeNs, ns: TimeNs) -> str:
     """Format a past time so that it can follow the word "since": `14:30`, `yesterday`, `Monday`, `3 Dec`."""
     zone = zone_or_utc("" if job is None else job.timezone)
-    time, today = zone.at(ns), zone.at(now)
+    time = zone.at(ns)
+    today = zone.at(now)
     days = (today.date() - time.date()).days
     if days == 0:
         return f"{time.hour:02}:{time.minute:02}"

@@ -49,7 +49,8 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
             if days:
                 return day + lowest_bit(days)
             start += 365 + isleap(year)
-            day, year = start, year + 1
+            day = start
+            year = year + 1
         return None
 
 

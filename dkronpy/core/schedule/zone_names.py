@@ -159,11 +159,13 @@ def detect_host_zone(setting: str | None, localtime: Path, timezone: Path) -> st
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name."""
     configured_name = _read_zone_name(timezone)
-    source, setting = "TZ", None if setting is None else setting.removeprefix(":")
+    source = "TZ"
+    setting = None if setting is None else setting.removeprefix(":")
     if setting in (None, "localtime", str(localtime)):
         if localtime.is_symlink() or localtime.is_file():
             return _name_from_file(localtime, configured_name)
-        source, setting = str(timezone), configured_name
+        source = str(timezone)
+        setting = configured_name
     if not setting:
         return "UTC"
     if setting.startswith("/"):
@@ -205,7 +207,8 @@ def _name_from_file(path: Path, configured_name: str) -> str:
 def _name_from_rule(text: str, source: str) -> str:
     """Return the zone that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``, found in ``source``."""
     if match := re.fullmatch(r"(?:UTC|GMT)([+-]?)(\d{1,2})", text, re.ASCII):
-        sign, hours = "+" if match[1] == "-" else "-", int(match[2])
+        sign = "+" if match[1] == "-" else "-"
+        hours = int(match[2])
         if not hours:
             return "UTC"
         raise _unknown_zone_error(
@@ -241,7 +244,8 @@ def posix_rule_of(name: str) -> str:
 @functools.lru_cache(maxsize=256)
 def have_same_offsets(name: str, other: str) -> bool:
     """Return whether two zones show the same time from 2026 on, as Europe/Berlin and Europe/Paris do."""
-    one, two = load_zone(name), load_zone(other)
+    one = load_zone(name)
+    two = load_zone(other)
     if name == other or one is None or two is None:
         return name == other
     times = _sample_times(one) + _sample_times(two)
@@ -260,7 +264,8 @@ def _find_matching_zone(rules: ZoneInfo, configured_name: str, sample_times: Seq
     agrees."""
     future_offsets = [(at, _offset_and_name(rules, at)[0]) for at in _sample_times(rules)]
     samples = [(at, _offset_and_name(rules, at)) for at in sample_times]
-    best, best_score = None, -1
+    best = None
+    best_score = -1
     for name in dict.fromkeys([configured_name, *major_zone_names(), *sorted(available_timezones())]):
         zone = load_zone(name)
         if zone is None:
@@ -271,7 +276,8 @@ def _find_matching_zone(rules: ZoneInfo, configured_name: str, sample_times: Seq
             if matches_future and agreeing == len(samples):
                 return name
             if agreeing > best_score and (matches_future or agreeing > 0.9 * len(samples)):
-                best, best_score = name, agreeing if matches_future else -1
+                best = name
+                best_score = agreeing if matches_future else -1
     return best
 
 

@@ -126,7 +126,8 @@ class Zone:
         while high < min(second + _SEARCH_RANGE_SECONDS, LAST_SECOND) and self._offset(high + step) == offset:
             high += step
         # If no change is found, end the span where no repeated hour can overlap its end.
-        before, after = self._offset(low - step), self._offset(high + step)
+        before = self._offset(low - step)
+        after = self._offset(high + step)
         start = min(low + step, second) if before == offset else find_offset_change(self._info, low - step, low)
         end = high + 1 if after == offset else find_offset_change(self._info, high, high + step)
         return OffsetSpan(start, end, offset, start + self._offset(start - 1))
@@ -222,7 +223,8 @@ def zone_or_default(name: str) -> Zone:
 
 @functools.lru_cache(maxsize=64)
 def _zone_from_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
-    earlier, last = periods[:-1], periods[-1]
+    earlier = periods[:-1]
+    last = periods[-1]
     known = load_zone(last.name)
     info = known or zone_from_posix_rule(last.rule) or UTC
     if earlier:

@@ -75,7 +75,8 @@ def _json_size(value: object) -> int:
 
 
 def _shrink_to_limit(changes: list[Difference]) -> tuple[Difference, ...]:
-    available_bytes, kept = MAX_CHANGES_BYTES - 1, dict[str, Difference]()
+    available_bytes = MAX_CHANGES_BYTES - 1
+    kept = dict[str, Difference]()
     for index, change in enumerate(sorted(changes, key=_json_size)):
         share = min(available_bytes, max(available_bytes // (len(changes) - index), _MIN_FIELD_BYTES)) - 1
         short = change if _json_size(change) <= share else _shorten(change, share)
@@ -87,12 +88,15 @@ def _shrink_to_limit(changes: list[Difference]) -> tuple[Difference, ...]:
 
 def _shorten(change: Difference, available_bytes: int) -> Difference:
     """Shorten a change by dropping what both values have in common, and then truncating them."""
-    old, new = change.old, change.new
+    old = change.old
+    new = change.new
     if isinstance(old, list) and isinstance(new, list):
-        old, new = _only_in(change.old, change.new), _only_in(change.new, change.old)
+        old = _only_in(change.old, change.new)
+        new = _only_in(change.new, change.old)
     elif isinstance(old, str) and isinstance(new, str) and old[:1] == new[:1]:
         prefix_length = len(commonprefix([old, new]))  # noqa: RUF071 - these are texts, not paths
-        old, new = _ELLIPSIS + old[prefix_length:], _ELLIPSIS + new[prefix_length:]
+        old = _ELLIPSIS + old[prefix_length:]
+        new = _ELLIPSIS + new[prefix_length:]
     available_bytes -= _json_size(Difference(change.field, 0, 0))
     old = _truncate(old, max(available_bytes // 2, available_bytes - _json_size(new)))
     return Difference(change.field, old, _truncate(new, available_bytes - _json_size(old)))
@@ -109,7 +113,8 @@ def _truncate(value: Any, available_bytes: int) -> Any:
     if not isinstance(value, (str, list)):
         return value
     whole: Any = value
-    short, length = whole, len(whole)
+    short = whole
+    length = len(whole)
     while length and _json_size(short) > available_bytes:
         length = max(min(length - 1, length * available_bytes // _json_size(short)), 0)
         short = whole[:length] + (_ELLIPSIS if isinstance(whole, str) else [_ELLIPSIS])

@@ -102,7 +102,8 @@ def _as_rfc3339(text: str, *, end: bool) -> str:
     date_match = next(filter(None, (pattern.match(text) for pattern in _DATE_PATTERNS)), None)
     if date_match is None:
         raise ValueError(f"{text[:64]!r} is not a time: {_LOCAL_FORMAT_HINT}")
-    day, rest = _parse_date(date_match), text[date_match.end() :]
+    day = _parse_date(date_match)
+    rest = text[date_match.end() :]
     if not rest:
         if end:
             after = day + timedelta(1)
@@ -117,7 +118,8 @@ def _as_rfc3339(text: str, *, end: bool) -> str:
             raise ValueError(f"{text[:64]!r} does not exist: AM and PM need an hour from 1 to 12")
         hour = hour % 12 + (12 if clock["half"] in "Pp" else 0)
     if hour == 24 and (clock["minute"], clock["second"] or ":00") == ("00", ":00"):
-        day, hour = day + timedelta(1), 0
+        day = day + timedelta(1)
+        hour = 0
     offset = clock["offset"] or ""
     if offset[:1] in ("+", "-"):
         offset = f"{offset[:3]}:{offset[3:].lstrip(':') or '00'}"
@@ -161,7 +163,8 @@ def _parse_offset(text: str | None) -> timezone:
     """Return the offset `+01:00` as a zone. Raises ValueError if it is out of range."""
     if text is None or text in "Zz":
         return UTC
-    hours, minutes = int(text[1:3]), int(text[-2:])
+    hours = int(text[1:3])
+    minutes = int(text[-2:])
     if minutes > 59:
         raise ValueError("an offset has at most 59 minutes")
     shift = timedelta(hours=hours, minutes=minutes)

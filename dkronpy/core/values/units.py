@@ -85,7 +85,8 @@ def parse_duration(text: str, *, years: bool = False) -> DurationNs:
         # The groups are the whole number, the decimal mark, the fraction and the unit. `1,000s` is ambiguous.
         if part is None or not (part[1] or part[3]) or (part[2] == "," and len(part[3]) == 3):
             break
-        unit, fraction = _DURATION_UNITS.get(part[4]) or _UNITS_BY_NAME.get(part[4].lower()), part[3] or ""
+        unit = _DURATION_UNITS.get(part[4]) or _UNITS_BY_NAME.get(part[4].lower())
+        fraction = part[3] or ""
         if years and part[4].lower() in _YEAR_NAMES:
             unit = 365 * DAY
         if unit is None or part[4] == "M":
@@ -135,7 +136,8 @@ def format_duration(ns: DurationNs) -> str:
     ``1m1.5s``. Raises ValueError if ``ns`` is negative."""
     if ns < 0:
         raise ValueError(f"{ns} ns is negative: a duration is 0 or more")
-    text, rest = "", ns
+    text = ""
+    rest = ns
     for unit in ("d", "h", "m"):
         number, rest = divmod(rest, _DURATION_UNITS[unit])
         text += f"{number}{unit}" if number else ""

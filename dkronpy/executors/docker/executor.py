@@ -49,7 +49,8 @@ class DockerFrameDecoder:
                 self._header += header_part
                 position += len(header_part)
                 if len(self._header) == _FRAME_HEADER_BYTES:
-                    self._remaining, self._header = int.from_bytes(self._header[4:]), b""
+                    self._remaining = int.from_bytes(self._header[4:])
+                    self._header = b""
                 continue
             pieces.append(data[position : position + self._remaining])
             position += len(pieces[-1])
@@ -80,7 +81,8 @@ class ContainerOutputWriter:
 
     async def _write(self) -> None:
         while self._buffer:
-            data, self._buffer = self._buffer, bytearray()
+            data = self._buffer
+            self._buffer = bytearray()
             await asyncio.to_thread(write_output, data)
 
 
@@ -89,7 +91,8 @@ async def copy_output(output: aiohttp.ClientResponse, engine: EngineClient, path
 
     If standard output blocks, the container is paused. It isn't enough to stop reading, because an engine drops unread
     output 2 s after the container's end."""
-    frames, writer = DockerFrameDecoder(), ContainerOutputWriter()
+    frames = DockerFrameDecoder()
+    writer = ContainerOutputWriter()
     pausing: asyncio.Task[None] | None = None
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
@@ -228,7 +231,8 @@ class Docker(Executor[DockerOptions]):
 
         The engine may miss that: it only listens for the kernel's notice after the container has started, and may
         handle the container's end first. So an unexpected SIGKILL is reported as a probable lack of memory."""
-        code, limit = int(state["ExitCode"]), self.options.mem_limit
+        code = int(state["ExitCode"])
+        limit = self.options.mem_limit
         used = f"more memory than its mem_limit of {format_size(limit)}" if limit else "too much memory"
         if code and state.get("OOMKilled"):
             raise Failed(f"a process was killed because the container used {used}", code)

@@ -37,9 +37,11 @@ class CloudWatchLog:
         """Print the new lines, and return whether there were any."""
         if not (stream := self._find_stream_name(task)):
             return False
-        group, region = self._options.get("awslogs-group", ""), self._options.get("awslogs-region", "")
+        group = self._options.get("awslogs-group", "")
+        region = self._options.get("awslogs-region", "")
         request: Json = {"logGroupName": group, "logStreamNames": [stream], "startTime": self._since_ms}
-        self.problem, copied = "", False
+        self.problem = ""
+        copied = False
         while True:
             try:
                 page = await self._aws.call("logs:FilterLogEvents", request, retry_seconds=retry_seconds, region=region)

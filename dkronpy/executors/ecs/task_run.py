@@ -129,7 +129,8 @@ class EcsRun:
         while task.get("lastStatus") not in ("STOPPED", "DELETED"):
             await asyncio.sleep(POLL_INTERVAL_SECONDS)
             if tasks := await self._describe_tasks([task["taskArn"]], MAX_OUTAGE_SECONDS):
-                task, seen_at = tasks[0], time.monotonic()
+                task = tasks[0]
+                seen_at = time.monotonic()
             elif time.monotonic() - seen_at > MAX_OUTAGE_SECONDS:
                 raise Failed(f"ECS does not know the task {task['taskArn']}, so nobody knows how it has ended")
             for log in logs:

@@ -166,14 +166,16 @@ async def call_method(channel: aio.Channel, method: MethodDescriptor, options: G
         response_deserializer=GetMessageClass(method.output_type).FromString,
     )
     matches = not options.pattern
-    code, reason = StatusCode.OK, ""
+    code = StatusCode.OK
+    reason = ""
     try:
         async for response in send(request, metadata=parse_metadata(options.headers), timeout=options.timeout or None):
             text = json_format.MessageToJson(response, indent=None, ensure_ascii=False, descriptor_pool=pool)
             print(text, flush=True)
             matches = matches or matches_go_pattern(options.pattern, text)
     except aio.AioRpcError as error:
-        code, reason = error.code(), error.details() or ""
+        code = error.code()
+        reason = error.details() or ""
     if code.value[0] != options.code:
         hint = f"; {UNCONFIRMED_TEXT}" if code in _AMBIGUOUS_CODES else ""
         raise Failed(f"the call ended with {code.name} ({code.value[0]}), expected {options.code}: {reason}{hint}")

@@ -59,7 +59,8 @@ def _parse_header(line: str) -> tuple[str, str | bytes]:
     header = _HEADER_PATTERN.fullmatch(line)
     if header is None:
         raise ValueError(f'headers: {line[:80]!r} is not metadata: write "name: value", in ASCII')
-    name, value = header[1].lower(), header[2]
+    name = header[1].lower()
+    value = header[2]
     if not name.endswith("-bin") or find_secret_names(value):
         return name, value
     try:

@@ -40,7 +40,8 @@ def read_template(text: str) -> PodTemplate:
         raise ValueError(f"is a {str(kind)[:80]}: write a Job, a pod template or a pod's spec")
     if "containers" in document:
         return PodTemplate({}, {}, _parse_pod_spec(document, "containers"))
-    metadata, spec = object_at(document, "metadata"), object_at(document, "spec")
+    metadata = object_at(document, "metadata")
+    spec = object_at(document, "spec")
     namespace = str(metadata.get("namespace") or "")
     if "template" not in spec:
         return PodTemplate({}, _filter_metadata(metadata), _parse_pod_spec(spec, "spec.containers"), namespace)

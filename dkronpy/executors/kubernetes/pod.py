@@ -106,7 +106,8 @@ def find_start_problem(pod: Object) -> PodStartProblem | None:
 def get_pod_result(pod: Object, names: Iterable[str]) -> PodResult | None:
     """Return a pod's result, or None until the containers `names` have ended. Sidecars and containers that the cluster
     has injected may still run."""
-    status, sidecar_names = pod.get("status") or {}, list_sidecars(pod)
+    status = pod.get("status") or {}
+    sidecar_names = list_sidecars(pod)
     if status.get("phase") not in _FINAL_PHASES and not (list_ended(pod) | sidecar_names).issuperset(names):
         return None
     terminated = [(name, state["terminated"]) for name, state in iter_container_states(pod) if "terminated" in state]
@@ -213,7 +214,10 @@ class ContainerLog:
 
     async def copy(self) -> None:
         """Copy the log until it is complete."""
-        deadline, broken, rest, policy = math.inf, False, b"", KubernetesRetryPolicy()
+        deadline = math.inf
+        broken = False
+        rest = b""
+        policy = KubernetesRetryPolicy()
         while True:
             # This is checked before reading: only a read that began after the container's end has everything.
             complete = self.complete.is_set()

@@ -302,7 +302,8 @@ class Sql(Executor[SqlOptions]):
             check = FailConditionCheck(self.options.fail_if, result.columns)
             count = await self._print_rows(result, check)
         else:
-            check, count = FailConditionCheck(self.options.fail_if), result.count or 0
+            check = FailConditionCheck(self.options.fail_if)
+            count = result.count or 0
         if problem := check.find_problem(count):
             raise Failed(problem)
 

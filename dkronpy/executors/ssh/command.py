@@ -63,12 +63,14 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
 
     async def start(self, command: str, env: Mapping[str, str], stdin: str, *, shell: bool) -> None:
         """Start the command. Without `shell`, the server may ignore the variables. Raises Failed."""
-        script, ssh_env = b"", [f"{name}={value}" for name, value in env.items()]
+        script = b""
+        ssh_env = [f"{name}={value}" for name, value in env.items()]
         if shell:
             names = filter(_VARIABLE_NAME_PATTERN.fullmatch, env)
             exports = "".join(f"export {name}={shlex.quote(env[name])}\n" for name in names)
             script = f"{_SCRIPT_PROLOGUE}{exports}{command}\n".encode()
-            command, ssh_env = _BOOTSTRAP_COMMAND.format(size=len(script)), None
+            command = _BOOTSTRAP_COMMAND.format(size=len(script))
+            ssh_env = None
         else:
             self._group.set_result(0)
         try:
@@ -138,7 +140,8 @@ class RemoteCommand(asyncssh.SSHClientSession[bytes]):
 
     def _set_result(self, code: int | None, problem: str = "") -> None:
         if not self._finished.is_set():
-            self._code, self._problem = code, problem
+            self._code = code
+            self._problem = problem
             self._finished.set()
 
     def data_received(self, data: bytes, datatype: int | None) -> None:

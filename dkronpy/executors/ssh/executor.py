@@ -21,7 +21,8 @@ class Ssh(Executor[SshOptions]):
         from dkronpy.executors.ssh.command import RemoteCommand
         from dkronpy.executors.ssh.login import connect
 
-        options, address = self.options, parse_address(self.options.host)
+        options = self.options
+        address = parse_address(self.options.host)
         connection = await connect(address, options)
         try:
             self.command = RemoteCommand(connection, str(address))

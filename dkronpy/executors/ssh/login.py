@@ -142,7 +142,8 @@ class _SshLoginClient(_HostKeyVerifier):
         """Return what the host has rejected, with the fix."""
         if not self._connected:
             return f"the jump host for {address} rejects the login: it needs one of the agent user's own keys"
-        tried_keys, tried_password = _tries_keys(options), bool(options.password)
+        tried_keys = _tries_keys(options)
+        tried_password = bool(options.password)
         reasons: list[str] = []
         if tried_keys and self._offers_keys:
             fix = "check the user's name, and that ~/.ssh/authorized_keys there has the public key"

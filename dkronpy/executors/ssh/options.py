@@ -51,7 +51,8 @@ class SshAddress(NamedTuple):
 def parse_address(text: str) -> SshAddress:
     """Read `user@host:port`. An IPv6 address needs brackets if a port follows."""
     user, _, rest = text.strip().rpartition("@")
-    host, port = rest, ""
+    host = rest
+    port = ""
     if rest.startswith("["):
         host, _, port = rest[1:].partition("]")
         port = port.removeprefix(":")

@@ -37,7 +37,9 @@ class AlertsFeature(Feature):
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        catalog, mirror, name = host.catalog, host.mirror, host.settings().node_name
+        catalog = host.catalog
+        mirror = host.mirror
+        name = host.settings().node_name
         self.channels = ChannelWriter(catalog.store, mirror, host.now, catalog.cipher, catalog.hooks)
         catalog.encrypted_writers.append(self.channels)
         self.silences = SilenceWriter(catalog.store, mirror, host.now, catalog.links)

@@ -68,7 +68,8 @@ def job_health_gauges(mirror: Mirror, nodes: Sequence[Member], now: TimeNs) -> I
     )
     active = ActiveSilences(mirror.table(SILENCES), now)
     for job, state, silence in _select_jobs(mirror, active):
-        name, level = job.name, job.notify.level.value
+        name = job.name
+        level = job.notify.level.value
         urgent = is_urgent(job, partial(get_job_definition, mirror), mirror.dependents)
         outage, flapping = _notifiable_outage(job, state, now, urgent=urgent)
         if outage is not None:
@@ -92,7 +93,8 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
     unhealthy = mirror.outages | flapping
     names = sorted(name for name in unhealthy if name in mirror.jobs)
     names.sort(key=lambda name: mirror.jobs[name].value.notify.level is not Urgency.URGENT)
-    unsilenced, silenced = list[_Row](), list[_Row]()
+    unsilenced = list[_Row]()
+    silenced = list[_Row]()
     for row in rows(names):
         (silenced if row[2] else unsilenced).append(row)
         if len(unsilenced) == MAX_EXPORTED_JOBS:
@@ -107,7 +109,8 @@ def _notifiable_outage(
     job: Job, state: JobState, now: TimeNs, *, urgent: bool
 ) -> tuple[Outage | None, Flapping | None]:
     """Return the job's outage if it deserves a notification of its own, and the job's flapping record."""
-    outage, flapping = state.outage, state.flapping
+    outage = state.outage
+    flapping = state.flapping
     if outage is None or not outage.is_broken() or not meets_threshold(job, outage, now):
         return None, flapping
     # The leader only counts an outage as flapping when its notification is due. Without this call, each short outage of

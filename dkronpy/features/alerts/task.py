@@ -24,7 +24,8 @@ class AlertTask(TermTask):
     """The alerts' task for one term, which is the time during which a server leads without interruption."""
 
     def __init__(self, send: SendFunction, term: TermContext) -> None:
-        resources, mirror = term.resources, term.resources.mirror
+        resources = term.resources
+        mirror = term.resources.mirror
         self._term = term
         outbox = Outbox(
             {name: record.value.channel for name, record in mirror.table(CHANNELS).items()},
@@ -48,11 +49,13 @@ class AlertTask(TermTask):
         await self._send_queue.run()
 
     def on_store_change(self, changes: Sequence[RecordChange]) -> None:
-        alerts, now = self._alerts, self._term.scheduler.now
+        alerts = self._alerts
+        now = self._term.scheduler.now
         for change in changes:
             if change.kind not in _WATCHED_KINDS:
                 continue
-            name, new = change.name, change.new
+            name = change.name
+            new = change.new
             if change.kind == "roles":
                 alerts.set_role(name, new)
                 continue

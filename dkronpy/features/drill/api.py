@@ -187,7 +187,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
     def _require_ready_leader(self, conditions: Mapping[str, DrillServerStatus]) -> tuple[str, int]:
         """Return the leader and its epoch. Raises HttpError 409 if the cluster is not ready for a drill."""
-        mirror, leader = self._mirror, self._cluster.leader()
+        mirror = self._mirror
+        leader = self._cluster.leader()
         if (probe := mirror.jobs.get(DRILL_JOB_NAME)) is not None:
             if injection_of(probe.value) is None:
                 raise HttpError(409, f"a drill needs the name of the job {DRILL_JOB_NAME}: give that job another name")
@@ -242,7 +243,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
         200: The drill is over.
         204: It is not over yet. Ask again."""
-        probe, now = self._mirror.jobs.get(DRILL_JOB_NAME), self._now()
+        probe = self._mirror.jobs.get(DRILL_JOB_NAME)
+        now = self._now()
         if probe is None or (injection := injection_of(probe.value)) is None:
             raise HttpError(404, "no drill is under way")
         if now < injection.at + injection.frozen:

@@ -185,7 +185,8 @@ class DrillService:
 
     async def _clean_up(self) -> None:
         """Delete a probe that the drill's command has left behind, and the ledger once there is no probe."""
-        probe, long_ago = self._host.mirror.jobs.get(DRILL_JOB_NAME), time.time_ns() - CLEANUP_DELAY_NS
+        probe = self._host.mirror.jobs.get(DRILL_JOB_NAME)
+        long_ago = time.time_ns() - CLEANUP_DELAY_NS
         if probe is None:
             with suppress(FileNotFoundError):
                 # A recent directory may belong to a new drill whose probe this server has not seen yet.

@@ -22,7 +22,8 @@ class DsariFeature(Feature):
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        settings, catalog = host.settings(), host.catalog
+        settings = host.settings()
+        catalog = host.catalog
         self._triggers = TriggerWatcher(
             TriggerDirectory(settings.trigger_dir),
             settings.node_name,

@@ -286,7 +286,9 @@ class JobWatcher:
     async def _apply(self, content: JobDirectoryContent, *, wait_for_missing: bool) -> list[str]:
         """Write what differs. Removes missing jobs at once, or with `wait_for_missing` when the same content is applied
         again. Returns the problems. Raises StoreError."""
-        source, digest, groups = self.report.directory, content.merged.digest, content.config.groups
+        source = self.report.directory
+        digest = content.merged.digest
+        groups = content.config.groups
         writer = DirectoryJobWriter(
             self._catalog,
             source,

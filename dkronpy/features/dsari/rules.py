@@ -108,7 +108,8 @@ def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Seq
     except ScheduleError:  # with this start, the rule never fires
         return False
     for span, reference in zip(spans, references, strict=True):
-        time, end = span.start * SECOND, span.end * SECOND
+        time = span.start * SECOND
+        end = span.end * SECOND
         while time < end:
             fire, other = (min(schedule.next(time) or end, end) for schedule in (candidate, reference))
             if fire != other:

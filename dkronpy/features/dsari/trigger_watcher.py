@@ -309,13 +309,15 @@ class TriggerWatcher:
         target = find_job(self.mirror, claim.job)
         if target is None:
             raise JobNotFoundError(claim.job)
-        now, timezone = self.now(), target.value.timezone
+        now = self.now()
+        timezone = target.value.timezone
         spec, data, warnings = await asyncio.to_thread(
             parse_trigger_file, content, claim.suffix, written_at=min(written_at, now), now=now, timezone=timezone
         )
         for warning in warnings:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
-        by, key = claim.node, self.mirror.keys.of(FILE_MARKS)(claim.node)
+        by = claim.node
+        key = self.mirror.keys.of(FILE_MARKS)(claim.node)
         return await self.requests.trigger(
             target.value.name,
             lambda job, now: to_trigger(

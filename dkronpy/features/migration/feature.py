@@ -29,7 +29,8 @@ class MigrationFeature(Feature):
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        catalog, mirror = host.catalog, host.mirror
+        catalog = host.catalog
+        mirror = host.mirror
         self.migrations = MigrationWriter(catalog.store, mirror, host.now)
         self.comparisons = ComparisonStore(catalog.store, mirror, host.now, host.history, catalog.jobs)
         self.service = MigrationService(host, self.comparisons)

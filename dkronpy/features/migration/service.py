@@ -53,7 +53,8 @@ class MigrationService:
         """Run the leader's tasks until cancelled. The leader of a standby cluster does nothing."""
         if self._host.is_scheduling_held():
             await asyncio.Event().wait()  # promoting the standby starts a new term, and so a new call
-        resources, ask = term.resources, DriverClient(term.node_requests, term.epoch.node).send
+        resources = term.resources
+        ask = DriverClient(term.node_requests, term.epoch.node).send
         self._observer = OldSchedulerPoller(self._mirror, self._comparisons, ask, resources.members, resources.now)
         tasks = [self._observer.run, CutoverCoordinator(resources.catalog, ask, resources.members).run]
         try:

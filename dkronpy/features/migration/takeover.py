@@ -101,7 +101,8 @@ class DkronTakeover(Writer):
         StartError."""
         data = await self._read() if self._has_data and not self._state.ended else None
         if data is not None and not data.index:  # this server never joined Dkron's cluster
-            data, self._has_data = None, False
+            data = None
+            self._has_data = False
         while True:
             try:
                 if data is not None:
@@ -127,7 +128,8 @@ class DkronTakeover(Writer):
 
     async def _offer(self, data: DkronData) -> None:
         """Offer this server's Raft log until the takeover ends, and import the data if this server is chosen."""
-        own_log, last_message = RaftLogPosition(data.term, data.index, data.voters), ""
+        own_log = RaftLogPosition(data.term, data.index, data.voters)
+        last_message = ""
 
         def offering(state: DkronTakeoverState) -> DkronTakeoverState:
             used = any(not job.value.source for job in self._mirror.jobs.values())
@@ -229,7 +231,8 @@ class DkronTakeover(Writer):
         return f"{file}: dkron import boltdb {file} imports them"
 
     def _describe_unimported_data(self) -> str:
-        state, command = self._state, f"dkron import dkron {self._raft_dir}"
+        state = self._state
+        command = f"dkron import dkron {self._raft_dir}"
         if state.ended and not state.taker:
             return f"Dkron's jobs were not taken over, because the cluster has jobs of its own: {command} adds them"
         if missing := [name for name in state.left_out if name not in self._mirror.jobs]:

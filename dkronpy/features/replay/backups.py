@@ -32,7 +32,8 @@ _NEEDED_RECORD_KINDS = frozenset(
 
 def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: TimeNs) -> ClusterRecording:
     """Return what a backup says about the time from `start` on."""
-    keys, version = Keys("", [PAIRING]), ""
+    keys = Keys("", [PAIRING])
+    version = ""
     stored: defaultdict[str, dict[Any, Any]] = defaultdict(dict)
     executions: defaultdict[str, dict[ExecutionKey, Execution]] = defaultdict(dict)
     older: set[tuple[str, tuple[State, ...]]] = set()
@@ -61,7 +62,8 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
         edits[name].append(edit.job)
     jobs: dict[str, RecordedJob] = {}
     for name, job in stored["jobs"].items():
-        definitions, state = definitions_since_creation(edits[name]) or [job], stored["states"].get(name, JobState())
+        definitions = definitions_since_creation(edits[name]) or [job]
+        state = stored["states"].get(name, JobState())
         decided = _decided_until(stored["cursor"].get(None, Cursor(0)), definitions, state)
         jobs[name] = RecordedJob(definitions, list(executions[name].values()), state, decided)
     pairing = stored["standby"].get(None)

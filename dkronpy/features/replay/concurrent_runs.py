@@ -79,7 +79,8 @@ def _was_decided_before(other: RecordedRun, run: RecordedRun, now: TimeNs, estim
         return True
     if estimate is not OverlapEstimate.LIKELY:
         return estimate is OverlapEstimate.MOST
-    first, own = other.first, run.first
+    first = other.first
+    own = run.first
     both_scheduled = first.trigger is own.trigger is Trigger.SCHEDULE
     return (first.fire, first.job) < (own.fire, own.job) if both_scheduled else own.trigger is Trigger.SCHEDULE
 
@@ -87,14 +88,14 @@ def _was_decided_before(other: RecordedRun, run: RecordedRun, now: TimeNs, estim
 def _to_placeholder(run: RecordedRun, now: TimeNs, estimate: OverlapEstimate) -> Execution | None:
     match estimate:
         case OverlapEstimate.LIKELY:
-            waits, runs = run.surely_started > now, run.ended > now
+            waits = run.surely_started > now
+            runs = run.ended > now
         case OverlapEstimate.LEAST:
-            waits, runs = (
-                run.left_queue > now + MAX_CLOCK_SKEW_NS,
-                run.surely_started < now < run.ended - MAX_CLOCK_SKEW_NS,
-            )
+            waits = run.left_queue > now + MAX_CLOCK_SKEW_NS
+            runs = run.surely_started < now < run.ended - MAX_CLOCK_SKEW_NS
         case OverlapEstimate.MOST:
-            waits, runs = run.waited and run.left_queue >= now, True
+            waits = run.waited and run.left_queue >= now
+            runs = True
     if waits:
         return queued_placeholder(run.first)
     return running_placeholder(run.first) if runs and run.first.attempt else None

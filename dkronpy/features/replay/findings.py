@@ -96,7 +96,8 @@ class ReplayFindings:
 
     def discard_explained(self, gap: RecordingGap, explains: Callable[[Deviation], bool]) -> None:
         """Count the deviations that a gap explains as unchecked decisions instead."""
-        deviations, self.deviations = self.deviations, list[Deviation]()
+        deviations = self.deviations
+        self.deviations = list[Deviation]()
         for deviation in deviations:
             if explains(deviation):
                 self.checked[deviation.topic] -= 1

@@ -59,7 +59,9 @@ def _first_outcomes(run: RecordedRun) -> tuple[str, ...]:
 def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[ReplayScenario]:
     """Yield the scenario with made-up runs that block this run for the recorded reason. The real blocker may be missing
     from the recording: its result may have reached the leader late, or it may have been deleted."""
-    first, job, runs = run.first, scenario.job, scenario.runs
+    first = run.first
+    job = scenario.job
+    runs = scenario.runs
     waited_for = first.reason if first.is_waiting else first.waited_for
     busy = running_placeholder(Execution(job.name, 0))
     if OUTCOME_WAITS in _first_outcomes(run):
@@ -106,7 +108,8 @@ class OutcomeCheck:
     # ---- whether a fire or trigger runs
 
     def _check_decision(self, record: RecordedJob, run: RecordedRun) -> None:
-        first, findings = run.first, self._findings
+        first = run.first
+        findings = self._findings
         scheduled = first.trigger is Trigger.SCHEDULE
         jobs = record.possible_definitions(first.fire if scheduled else run.decided + 1)
         if jobs[0].is_external:
@@ -135,7 +138,8 @@ class OutcomeCheck:
     ) -> Iterator[tuple[ReplayScenario, Sequence[str], RecordingGap | None]]:
         """Yield the scenarios in which the run may have been decided, the likeliest first. With each come the outcomes
         that count as agreement, and the gap that the scenario relies on."""
-        first, expected = run.first, _first_outcomes(run)
+        first = run.first
+        expected = _first_outcomes(run)
         for scenario, gap in self._base_scenarios(run, jobs):
             if first.count > 1:  # a record that merges several fires doesn't say when each was decided
                 on_time = changed(scenario, now=first.fire)
@@ -167,7 +171,8 @@ class OutcomeCheck:
         self, run: RecordedRun, jobs: Sequence[Job]
     ) -> Iterator[tuple[ReplayScenario, RecordingGap | None]]:
         """Yield a scenario without other runs for each definition, pause and calendar that may have applied."""
-        recording, first = self._recording, run.first
+        recording = self._recording
+        first = run.first
         now = first.fire if first.count > 1 else run.decided
         pauses = [recording.pause_at(now), recording.pause_at(now - MAX_EDIT_DELAY_NS), recording.pause_at(run.decided)]
         if first.reason == Reason.PAUSED and not first.attempt:  # the store only keeps the newest pause
@@ -207,7 +212,8 @@ class OutcomeCheck:
         return RecordingGap.TIMING if 0 <= first.fire - record.definitions[0].since < _RECREATION_MARGIN_NS else None
 
     def _with_runs(self, scenario: ReplayScenario, runs: Sequence[Execution]) -> ReplayScenario:
-        groups, jobs = self._recording.groups, self._recording.jobs
+        groups = self._recording.groups
+        jobs = self._recording.jobs
         waiting = sorted({run.job for run in runs if run.is_waiting} - {scenario.job.name})
         return changed(
             scenario,
@@ -231,7 +237,8 @@ class OutcomeCheck:
     # ---- how a run leaves the queue
 
     def _check_dequeue(self, record: RecordedJob, run: RecordedRun) -> None:
-        first, now = run.first, run.left_queue
+        first = run.first
+        now = run.left_queue
         replaced = first.state is State.SKIPPED and first.reason == Reason.SUPERSEDED
         if not (replaced or (first.attempt == 1 and first.not_before)):
             return
@@ -259,7 +266,8 @@ class OutcomeCheck:
     def _competing_runs(self, run: RecordedRun, job: Job) -> list[Execution]:
         """Return the runs that were surely there when a queued run started. Queued runs of other jobs only count if
         nothing but a full concurrency group can have kept them waiting."""
-        now, jobs = run.left_queue, self._recording.jobs
+        now = run.left_queue
+        jobs = self._recording.jobs
         waiting = (other.first for other in self._concurrent.active_runs(job, now) if other.surely_started > now)
         otherwise_blocked = {
             other.job

@@ -70,7 +70,8 @@ def _check_fires(
         for fire in replay_fires(record.definitions, low, high) if low <= high else ():
             if fire in single:
                 continue
-            job, index = record.definition_at(fire), bisect_right(merged, fire, key=lambda each: each.group) - 1
+            job = record.definition_at(fire)
+            index = bisect_right(merged, fire, key=lambda each: each.group) - 1
             if index >= 0 and fire <= merged[index].last:
                 covered[index] += 1
             elif job.is_external:
@@ -78,7 +79,8 @@ def _check_fires(
             elif not (job.ephemeral and fire >= first_success - MAX_CLOCK_SKEW_NS):
                 yield fire
 
-    low, high = max(start, record.complete_since, scheduling_since), min(end, record.decided_until)
+    low = max(start, record.complete_since, scheduling_since)
+    high = min(end, record.decided_until)
     if any(unrecorded(start, min(low - 1, high))):
         findings.add_unchecked(RecordingGap.FORGOTTEN, name, 0)
     if any(unrecorded(max(start, high + 1), end)):

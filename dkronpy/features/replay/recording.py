@@ -116,7 +116,8 @@ class RecordedJob:
     def possible_definitions(self, at: TimeNs, until: TimeNs = 0) -> list[Job]:
         """Return the definitions that a leader may have used at this time, or later up to `until`. The valid definition
         comes first. Older ones follow, because the leader may have seen an edit late."""
-        index, oldest = self._definition_index(at), self._definition_index(at - MAX_EDIT_DELAY_NS)
+        index = self._definition_index(at)
+        oldest = self._definition_index(at - MAX_EDIT_DELAY_NS)
         # A cutover from another scheduler writes backdated revisions, which have a long catch-up window.
         while (
             0 < oldest < len(self.definitions) - 1 and self.definitions[oldest].catchup.window >= MIN_CATCHUP_WINDOW_NS
@@ -138,7 +139,8 @@ class RecordedJob:
     def pruned_before(self) -> TimeNs:
         """The time before which the history may lack executions that ran. It deletes the oldest first, but
         successes and failures each by their own limits. The counters show whether any are gone."""
-        counters, horizon = self.counters, 0
+        counters = self.counters
+        horizon = 0
         for states, count, last in (
             ((State.SUCCESS,), counters.success_count, counters.last_success),
             (FAILED_STATES, counters.error_count, counters.last_error),

@@ -48,7 +48,8 @@ class ReplayScenario:
 
     def decide(self, recorded: Execution) -> Execution | None:
         """Decide a recorded fire or trigger again. Return the first execution; None if the job has no such fire."""
-        name, scheduled = self.job.name, recorded.trigger is Trigger.SCHEDULE
+        name = self.job.name
+        scheduled = recorded.trigger is Trigger.SCHEDULE
         scheduler = self._build_state(recorded.fire if scheduled else None)
         scheduler.queue.changed = False  # keeps the planner from starting the queued runs
         if not scheduled:
@@ -123,7 +124,8 @@ def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iter
     """Yield the fires in [start, end] of a job with these definitions, oldest first."""
     name = definitions[0].name
     adopted = [job for job in definitions if job.since < start][-1:]
-    jobs, states = {job.name: job for job in adopted}, {job.name: JobState(adopted=job.since) for job in adopted}
+    jobs = {job.name: job for job in adopted}
+    states = {job.name: JobState(adopted=job.since) for job in adopted}
     paused = Pause(1, restored=True)  # a paused cluster decides every fire at once, without nodes
     scheduler = SchedulerState(
         SchedulerSnapshot(jobs, states, (), {}, {}, {}, Cursor(start), paused), epoch=1, rng=_SEEDED_RANDOM, now=start

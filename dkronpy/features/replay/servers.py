@@ -66,7 +66,8 @@ def read_recording_from_api(
         if definitions:
             until = _decided_until(decided, definitions, executions)
             jobs[job["name"]] = RecordedJob(definitions, executions, _parse_counters(job), until)
-    pause, standby = client.paused(), _if_available(client.standby)
+    pause = client.paused()
+    standby = _if_available(client.standby)
     return ClusterRecording(
         client.url,
         client.index()["agent"]["version"],
@@ -90,9 +91,11 @@ def read_recording_from_api(
 
 def _read_zone(client: Client) -> ClusterZone | None:
     """Return the cluster's time zone with its former ones; None if the release doesn't tell it."""
-    name, settings = client.index()["agent"].get("timezone", ""), _if_available(client.settings)
+    name = client.index()["agent"].get("timezone", "")
+    settings = _if_available(client.settings)
     former = () if settings is None else settings.get("former_timezones", [])
-    names, starts = [*(old["timezone"] for old in former), name], [0, *(_parse_time(old["until"]) for old in former)]
+    names = [*(old["timezone"] for old in former), name]
+    starts = [0, *(_parse_time(old["until"]) for old in former)]
     periods = (ZonePeriod(name, since=since) for name, since in zip(names, starts, strict=True))
     return ClusterZone(tuple(periods)) if name else None
 

@@ -110,7 +110,8 @@ class ReportSender:
             reason,
             extra={"job": execution.job, "execution": execution.id},
         )
-        self._last_logged_at, self._unlogged = now, 0
+        self._last_logged_at = now
+        self._unlogged = 0
 
 
 # ---- Writes the mail about an execution, with Dkron's subject and text.
@@ -223,11 +224,14 @@ def _cronitor_url(endpoint: str, report: DkronReport) -> str:
     """Return the address that tells Cronitor about the execution. All attempts on a node are one series."""
     execution = report.execution
     if not execution.state.is_final:
-        state, message = "run", "started"
+        state = "run"
+        message = "started"
     elif execution.success:
-        state, message = "complete", "succeeded"
+        state = "complete"
+        message = "succeeded"
     else:
-        state, message = "fail", execution.error or f"failed with exit code {execution.exit_code}"
+        state = "fail"
+        message = execution.error or f"failed with exit code {execution.exit_code}"
     node = execution.retry_of or execution.node
     query = {
         "host": execution.node,

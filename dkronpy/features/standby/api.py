@@ -67,7 +67,8 @@ class StandbyRoutes(ContextResource, tag="cluster"):
 
         A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start
         runs."""
-        pairing, settings = self._own_pairing, self._settings()
+        pairing = self._own_pairing
+        settings = self._settings()
         shape = StandbySchema(
             standby=pairing.standby,
             since=time_or_null(pairing.since),

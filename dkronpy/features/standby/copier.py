@@ -137,7 +137,8 @@ class RecordCopier(Writer):
 
     async def _write(self, key: str, fence: Guard, unseen: Collection[str]) -> str:
         """Bring one record up to date. Return "", or else the message template that says why that failed."""
-        keys, text = self._keys, self._to_copy[key]
+        keys = self._keys
+        text = self._to_copy[key]
         kind_name, name, rest = keys.split(keys.root + key)
         kind = self._kinds.get(kind_name)
         if kind is None:
@@ -233,7 +234,8 @@ class RecordCopier(Writer):
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:
         """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors."""
-        jobs, prefix = self._mirror.jobs, f"{self._keys.job.name}/"
+        jobs = self._mirror.jobs
+        prefix = f"{self._keys.job.name}/"
         gone = {
             key.removeprefix(prefix) for key, text in self._to_copy.items() if text is None and key.startswith(prefix)
         }

@@ -24,7 +24,8 @@ class StandbyFeature(Feature):
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        catalog, mirror = host.catalog, host.mirror
+        catalog = host.catalog
+        mirror = host.mirror
         self.pairings = PairingWriter(catalog.store, mirror, host.now)
         copier = RecordCopier(host.store, mirror, host.now, catalog.cipher)
         try:

@@ -112,14 +112,18 @@ def _with_status(state: JobState, source: JobState) -> JobState:
 
 def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers: StandbyResults, now: TimeNs) -> None:
     """Add the part of the leftovers to the job's state that was not merged before. They may arrive repeatedly."""
-    job, state = scheduler.jobs.get(name), scheduler.state(name)
+    job = scheduler.jobs.get(name)
+    state = scheduler.state(name)
     merged = state.absorbed
     if job is None or leftovers.since < job.created or (merged is not None and leftovers.version <= merged.version):
         return
-    new, old = leftovers.state, merged.state if merged is not None and merged.since == leftovers.since else JobState()
-    state, works = add_counter_difference(state, new, old), False
+    new = leftovers.state
+    old = merged.state if merged is not None and merged.since == leftovers.since else JobState()
+    state = add_counter_difference(state, new, old)
+    works = False
     if new.status_group > old.status_group and new.status_group >= state.status_group:
-        state, works = _with_status(state, new), new.status is JobStatus.SUCCESS
+        state = _with_status(state, new)
+        works = new.status is JobStatus.SUCCESS
     if isinstance(scheduler.observer, AlertObserver):
         state = _with_outage(scheduler.observer.alerts, name, state, new, old, works=works)
         if new.last_good is not None and new.success_count > old.success_count:

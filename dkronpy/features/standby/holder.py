@@ -55,7 +55,8 @@ class StandbyHolder(FireSuspension):
 
     async def apply_transition(self, resources: LeaderResources, epoch: Versioned[Epoch]) -> None:
         """Commit a pending change of role, before the scheduler state is loaded. A failure ends the leadership."""
-        mirror, keys = resources.mirror, resources.keys
+        mirror = resources.mirror
+        keys = resources.keys
         while (pairing := pairing_of(mirror)) is not None and pairing.value.pending:
             new = msgspec.structs.replace(pairing.value, pending=False)
             old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value

@@ -76,7 +76,8 @@ class StandbyReplicator:
     async def run(self) -> None:
         """Sync with the other cluster whenever this server leads, until cancelled."""
         while True:
-            pairing, complete = pairing_of(self._mirror), True
+            pairing = pairing_of(self._mirror)
+            complete = True
             if pairing is None or not self._is_leader():
                 self._start_over()
                 self.peer_updates.states.clear()  # another leader may write newer ones
@@ -95,9 +96,11 @@ class StandbyReplicator:
 
     async def _sync(self, stored: Versioned[Pairing]) -> bool:
         """Sync once. Return false if another sync should follow at once. Raises StoreError and JobError."""
-        pairing, now = stored.value, self._catalog.now
+        pairing = stored.value
+        now = self._catalog.now
         if pairing.since != self._role_since:
-            self._role_since, self._copier.revision = pairing.since, 0
+            self._role_since = pairing.since
+            self._copier.revision = 0
         status = rules.status_to_send(pairing, now())
         response = await self._partner.exchange(
             self._copier.next_request(status) if pairing.standby else SyncRequest(status)

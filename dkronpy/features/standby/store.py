@@ -111,7 +111,8 @@ class DeletionMarkerHooks(WriteHooks):
     def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: TimeNs) -> Sequence[Operation]:
         if kind.life_cycle.standby is not OnStandby.TWO_WAY or pairing_of(mirror) is None:
             return ()
-        id, deletion = key.removeprefix(mirror.keys.root), mirror.keys.of(DELETIONS)
+        id = key.removeprefix(mirror.keys.root)
+        deletion = mirror.keys.of(DELETIONS)
         markers = mirror.table(DELETIONS).items()
         old = [
             other for other, marker in markers if marker.value.at < now - DELETION_MARKER_RETENTION_NS and other != id
@@ -141,10 +142,12 @@ def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:
 
 
 def build_sync_response(mirror: Mirror, pairing: Pairing, request: SyncRequest, now: TimeNs) -> SyncResponse:
-    keys, after = mirror.keys, request.after
+    keys = mirror.keys
+    after = request.after
     if after is not None and after > mirror.revision:  # this server lags, or the store was restored
         after = 0
-    total, changed = 0, list[tuple[AnyKind, Any, Versioned[Any]]]()
+    total = 0
+    changed = list[tuple[AnyKind, Any, Versioned[Any]]]()
     if after is not None:
         for entry in replicated_records(mirror):
             total += 1

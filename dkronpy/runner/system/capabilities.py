@@ -11,9 +11,13 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Final
 
-_CAP_CHOWN, _CAP_KILL, _CAP_SETGID, _CAP_SETUID = 1 << 0, 1 << 5, 1 << 6, 1 << 7
+_CAP_CHOWN = 1 << 0
+_CAP_KILL = 1 << 5
+_CAP_SETGID = 1 << 6
+_CAP_SETUID = 1 << 7
 _CAPABILITY_VERSION_3: Final = 0x20080522  # has two 32-bit halves of the effective, permitted and inheritable sets
-_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 47, 2
+_PR_CAP_AMBIENT = 47
+_PR_CAP_AMBIENT_RAISE = 2
 _libc: Final = ctypes.CDLL(None, use_errno=True)
 
 

@@ -62,8 +62,10 @@ def spawn_in_session(
         pass  # Python has already checked the path, the arguments and the environment
     import ctypes
 
-    pid, structure = ctypes.c_int(), ctypes.c_uint64 * _OPAQUE_WORDS
-    attributes, file_actions = structure(), structure()
+    pid = ctypes.c_int()
+    structure = ctypes.c_uint64 * _OPAQUE_WORDS
+    attributes = structure()
+    file_actions = structure()
     _spawn_call("posix_spawnattr_init", attributes)
     _spawn_call("posix_spawnattr_setflags", attributes, _SPAWN_FLAGS)
     for setter, numbers in (("posix_spawnattr_setsigdefault", default), ("posix_spawnattr_setsigmask", blocked)):

@@ -50,7 +50,9 @@ class Mounts:
 def touches_drive(drives: Set[str], path: str) -> bool:
     """Return whether resolving an absolute path, with its symbolic links, would access one of these drives."""
     # `os.path.realpath` would access the drive, so the path is resolved one component at a time.
-    resolved, parts, links = "", path.split("/")[::-1], 0
+    resolved = ""
+    parts = path.split("/")[::-1]
+    links = 0
     while parts and links < _MAX_SYMLINKS:
         part = parts.pop()
         if part == "..":

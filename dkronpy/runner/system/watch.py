@@ -37,10 +37,12 @@ class ProcessWatch:
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         try:
-            self._fd, self._is_pidfd = libc.pidfd_open(pid), True
+            self._fd = libc.pidfd_open(pid)
+            self._is_pidfd = True
         except OSError:
             try:
-                self._fd, self._is_pidfd = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC), False
+                self._fd = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
+                self._is_pidfd = False
             except FileNotFoundError:
                 raise ProcessLookupError(f"there is no process {pid}") from None
 

@@ -101,7 +101,8 @@ async def _write_audit_events(
     history: History, keys: Keys, values: Collection[str], write: Callable[[BackupLine], None]
 ) -> int:
     """Write the audit events that have moved to the history as if they were still in the store."""
-    lines, query = 0, AuditQuery()
+    lines = 0
+    query = AuditQuery()
     while history.audit_log is not None and (entries := await history.audit_log.list_newest(query, PAGE_ENTRIES)):
         for id, audit_event in entries:
             if (key := keys.audit_event(id)[len(keys.root) :]) not in values:
@@ -200,7 +201,8 @@ class _BackupSnapshot:
 
     @classmethod
     def from_values(cls, values: Mapping[str, bytes], keys: Keys) -> _BackupSnapshot:
-        cursor, zone = Cursor(1 << 63), None
+        cursor = Cursor(1 << 63)
+        zone = None
         jobs: dict[str, Job] = {}
         states: dict[str, JobState] = {}
         in_flight: dict[ExecutionKey, Execution] = {}
@@ -261,14 +263,16 @@ class _BackupSnapshot:
 
     def _is_backfill_pending(self, execution: Execution) -> bool:
         """Return whether a backfill still has to start this fire."""
-        backfill, state = self.backfills.get(execution.job), self.states.get(execution.job, JobState())
+        backfill = self.backfills.get(execution.job)
+        state = self.states.get(execution.job, JobState())
         if backfill is None or execution.origin is None or execution.origin.asked != backfill.since:
             return False
         return execution.fire in backfill.fires[backfill_progress(backfill, state).started :]
 
     def _is_undecided(self, name: str, fire: TimeNs) -> bool:
         """Return whether the leader still has to decide this fire after the restore."""
-        state, job = self.states.get(name), self.jobs.get(name)
+        state = self.states.get(name)
+        job = self.jobs.get(name)
         if state is not None and contains_fire(early_fires(state), fire):
             return False
         if fire <= self.cursor.decided_until(name):

@@ -66,7 +66,8 @@ _EMPTY_STATE: Final = JobState()
 
 def deleted_until(mirror: Mirror, name: str) -> TimeNs | None:
     """Return the time up to which runs with this job name belong to a deleted job, or None if no runs do."""
-    job, state = mirror.jobs.get(name), mirror.states.get(name)
+    job = mirror.jobs.get(name)
+    state = mirror.states.get(name)
     if job is None or state is None:
         return None
     if _is_state_of_deleted_job(job.value, state.value):
@@ -76,7 +77,8 @@ def deleted_until(mirror: Mirror, name: str) -> TimeNs | None:
 
 def state_of(mirror: Mirror, name: str) -> JobState:
     """Return the job's state, or an empty state if the job has none yet."""
-    job, state = mirror.jobs.get(name), mirror.states.get(name)
+    job = mirror.jobs.get(name)
+    state = mirror.states.get(name)
     if state is None or (job is not None and _is_state_of_deleted_job(job.value, state.value)):
         return _EMPTY_STATE
     return state.value

@@ -256,7 +256,8 @@ class Mirror:
             self._set_executions(job, run, run)
         for (job, id), link in self.table(self.keys.link).items():
             self.links[job][id] = link
-        self.revision, self._renumbered = revision, True
+        self.revision = revision
+        self._renumbered = True
         self._wake_waiters()
 
     async def run(self) -> None:
@@ -341,7 +342,8 @@ class Mirror:
         }
         current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
         for name, backfill in self.backfills.items():
-            state, known = entries.get(keys.state(name)), self.states.get(name)
+            state = entries.get(keys.state(name))
+            known = self.states.get(name)
             if state is not None and known is not None:
                 old = _decode_record(keys.state, state.key, state.value)
                 if old.backfill != known.value.backfill:

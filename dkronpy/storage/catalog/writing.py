@@ -261,7 +261,8 @@ class Writer:
         never deleted."""
         if self._mirror.epoch is None or any(each.revision for each in guards):
             return await self._store.commit(guards, operations)
-        key, revision = self._keys.epoch(), self._mirror.epoch.revision
+        key = self._keys.epoch()
+        revision = self._mirror.epoch.revision
         while True:
             try:
                 return await self._store.commit([*guards, Guard(key, revision)], operations)
@@ -317,7 +318,8 @@ class Writer:
     def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
         """Return the operations that record an edit for each of a job's revisions, and store the last revision as its
         definition. `restored` has the counters from a backup."""
-        keys, newest = self._keys, revisions[-1]
+        keys = self._keys
+        newest = revisions[-1]
         return [
             Put(keys.job(newest.name), encode(newest.storable)),
             *(

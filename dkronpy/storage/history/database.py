@@ -90,7 +90,8 @@ class HistoryWriteQueue:
 
     async def stop(self) -> None:
         """Finish the accepted work."""
-        worker, self._worker = self._worker, None
+        worker = self._worker
+        self._worker = None
         self._wake.set()
         if worker is not None:
             await worker

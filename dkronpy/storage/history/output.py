@@ -188,7 +188,8 @@ def join_pieces(pieces: Sequence[Piece], begin: int, end: int) -> list[Piece]:
     segments: list[tuple[int, list[bytes]]] = []
     previous_end: int | None = None
     for first, piece in pieces:
-        start, data = max(first, begin), piece[max(begin - first, 0) : max(end - first, 0)]
+        start = max(first, begin)
+        data = piece[max(begin - first, 0) : max(end - first, 0)]
         if not data:
             continue
         if start == previous_end:

@@ -29,7 +29,8 @@ ENDED_STATES = (State.SUCCESS, *FAILED_STATES)
 """The states that count in the daily statistics."""
 _NOT_FAILED_STATES = tuple(state for state in RAN_STATES if state not in FAILED_STATES)
 
-MIN_INT64, MAX_INT64 = -(1 << 63), (1 << 63) - 1
+MIN_INT64 = -(1 << 63)
+MAX_INT64 = (1 << 63) - 1
 _MAX_SPLIT_JOBS = 30
 """A query for up to this many jobs is split into one query per job."""
 
@@ -39,7 +40,8 @@ def group_bounds(query: ExecutionQuery) -> tuple[int, int]:
     since = MIN_INT64 if query.since is None else query.since
     until = MAX_INT64 if query.until is None else query.until
     if query.group is not None:
-        since, until = max(since, query.group), min(until, query.group)
+        since = max(since, query.group)
+        until = min(until, query.group)
     if since > MAX_INT64 or until < MIN_INT64:
         return 1, 0
     return max(since, MIN_INT64), min(until, MAX_INT64)
@@ -196,7 +198,8 @@ def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy
     Skipped and missed fires are only deleted by age. Beyond the count limit they are merged instead."""
     expired: list[tuple[int, int]] = []
     for index, record in enumerate(records):
-        age, end = max_age(record, retention), end_time(record)
+        age = max_age(record, retention)
+        end = end_time(record)
         if age is not None and end is not None and end < now - age:
             expired.append((end, index))
     to_delete = {index: None for _, index in sorted(expired)}

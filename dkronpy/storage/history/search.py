@@ -119,7 +119,8 @@ async def _match_in_batches(
     """Split `executions` into batches with a limited amount of output, and yield each batch with its matches."""
     start = 0
     while start < len(executions):
-        stop, size = start, 0
+        stop = start
+        size = 0
         while stop < len(executions) and (stop == start or size < _BATCH_OUTPUT_BYTES):
             execution = executions[stop]
             if criteria.text and criteria.matches(execution):
@@ -155,7 +156,8 @@ async def _filter_by_output(history: History, executions: Sequence[Execution], t
 
 async def _occurs_before_tail(history: History, execution: Execution, tail: StoredOutput, text: Needle) -> bool:
     """Return whether `text` begins in the part of the output before `tail`."""
-    offset, window = 0, b""
+    offset = 0
+    window = b""
     while offset < tail.start + text.max_match_bytes - 1:
         part = await history.read_output(*execution.key, offset=offset, limit=_BATCH_OUTPUT_BYTES)
         if not part.data or part.start >= tail.start:

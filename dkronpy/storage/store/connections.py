@@ -257,14 +257,16 @@ class WriteTurns:
 
     def record_renewal(self, outcome: asyncio.Future[int]) -> None:
         """Record that this server is renewing the leader's lease. `outcome` is done when that commit has ended."""
-        self._renewed_at, self._renewal = self._clock(), outcome
+        self._renewed_at = self._clock()
+        self._renewal = outcome
         self._renewal_started.set()
 
     async def pause_after_write(self, seconds: float) -> None:
         """Pause if necessary after a successful transaction that took `seconds`. The leader doesn't pause after a
         single slow transaction, or while a lease renewal is waiting. Another server's pause ends when it becomes the
         leader."""
-        previous, self.last_duration_seconds = self.last_duration_seconds, seconds
+        previous = self.last_duration_seconds
+        self.last_duration_seconds = seconds
         if seconds < SLOW_TRANSACTION_SECONDS or (self._renewal is not None and not self._renewal.done()):
             return
         if not self.is_leader:

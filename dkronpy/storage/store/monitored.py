@@ -118,7 +118,8 @@ class MonitoredStore(Store):
         self._cancel_recovery_timer()
         if self.failure is None:
             log.warning("the store fails, trying again: %s", reason)
-            self._failing_since, self._failure_count = self._clock(), 0
+            self._failing_since = self._clock()
+            self._failure_count = 0
         self.failure = reason
         self._failure_count += 1
 

@@ -47,9 +47,11 @@ def explain_json_error(error: json.JSONDecodeError) -> str:
 
 
 def _guess_json_fix(text: str, position: int) -> str:
-    before, rest = text[:position].rstrip(), text[position:]
+    before = text[:position].rstrip()
+    rest = text[position:]
     if before.endswith(","):
-        before, rest = before[:-1], "," + rest
+        before = before[:-1]
+        rest = "," + rest
     if not before and re.match(r"[\w-]", rest):
         return "begin with { for an object, or [ for a list"
     # After an odd number of quotes the error is inside a string, so a line break or tab is itself the mistake.
@@ -62,7 +64,9 @@ def _guess_json_fix(text: str, position: int) -> str:
 
 def explain_yaml_error(error: yaml.MarkedYAMLError, text: str) -> str:
     """Say where the text is not valid YAML, and how to fix it."""
-    problem, context, mark = error.problem or "", error.context or "", error.problem_mark
+    problem = error.problem or ""
+    context = error.context or ""
+    mark = error.problem_mark
     if "':'" in problem or "end of stream" in problem:  # libyaml only notices these errors on a later line.
         mark = error.context_mark or mark
     if mark is None:

@@ -165,7 +165,8 @@ def _run_credential_plugin(plugin: _CredentialPlugin, folder: Path) -> _KubeUser
     if result.returncode:
         raise ValueError(f"{plugin.command} failed: {result.stderr.decode(errors='replace').strip()[-500:]}")
     issued = msgspec.json.decode(result.stdout, type=_ExecCredential).status
-    certificate, key = issued.client_certificate_data.encode(), issued.client_key_data.encode()
+    certificate = issued.client_certificate_data.encode()
+    key = issued.client_key_data.encode()
     return _KubeUser(issued.token, client_certificate_data=certificate, client_key_data=key)
 
 

@@ -95,7 +95,8 @@ class KubernetesClient:
     async def call(self, method: str, path: str, body: object = None, *, retry_seconds: float = 0, **query: str) -> Any:
         """Return the response's JSON. Retry for `retry_seconds` while the API server is unreachable, starting or
         overloaded. Raises KubernetesError."""
-        deadline, policy = time.monotonic() + retry_seconds, KubernetesRetryPolicy()
+        deadline = time.monotonic() + retry_seconds
+        policy = KubernetesRetryPolicy()
         while True:
             try:
                 async with await self.open(method, path, body, **query) as response:

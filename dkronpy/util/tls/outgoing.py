@@ -112,7 +112,8 @@ class _ContextReloader:
                     self._has_warned = True
             else:
                 log.info("using the renewed files for TLS with %s", self._peer)
-                self._loaded_versions, self._has_warned = versions, False
+                self._loaded_versions = versions
+                self._has_warned = False
         return self._context
 
     def _file_versions(self) -> list[FileVersion]:

@@ -51,7 +51,9 @@ class PemFile(NamedTuple):
 
 def check_validity_period(label: str, certificate: x509.Certificate) -> None:
     """Raise BadCertificateError unless the certificate is valid now."""
-    begins, ends, now = certificate.not_valid_before_utc, certificate.not_valid_after_utc, datetime.now(UTC)
+    begins = certificate.not_valid_before_utc
+    ends = certificate.not_valid_after_utc
+    now = datetime.now(UTC)
     if now > ends:
         raise BadCertificateError(f"{label} expired on {format_utc_time(ends)}: renew it")
     if now < begins:

@@ -239,7 +239,8 @@ class CertificateReloader(Generic[_CertificatesT]):
 
     def log_problems(self) -> None:
         """Log faults and warnings when they change, and once a day."""
-        expired, warnings = self._expired(), self.warnings()
+        expired = self._expired()
+        warnings = self.warnings()
         if [*expired, *warnings] == self._logged and time.monotonic() - self._logged_at < REMINDER_INTERVAL_SECONDS:
             return
         self._logged, self._logged_at = [*expired, *warnings], time.monotonic()

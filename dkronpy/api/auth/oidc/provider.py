@@ -295,7 +295,8 @@ class OidcClient:
             raise ProviderError("the logout token does not say that somebody has signed out")
         if now - token.claims["iat"] > MAX_LOGOUT_AGE_SECONDS:
             raise ProviderError("the logout token is too old")
-        subject, session = token.claims.get("sub", ""), token.claims.get("sid", "")
+        subject = token.claims.get("sub", "")
+        session = token.claims.get("sid", "")
         if not (isinstance(subject, str) and isinstance(session, str) and (subject or session)):
             raise ProviderError("the logout token must say who has signed out, by sub or sid")
         return subject, session
@@ -308,7 +309,8 @@ class OidcClient:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
             return await fetch_json(provider.token_endpoint, OidcTokens, self._ca_file, headers=headers, form=form)
 
-        client, secret = self.settings.oidc_client_id, await asyncio.to_thread(self._read_secret)
+        client = self.settings.oidc_client_id
+        secret = await asyncio.to_thread(self._read_secret)
         offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
         if not secret or "client_secret_basic" not in offered:
             login = {"client_id": client} | ({"client_secret": secret} if secret else {})

@@ -183,7 +183,8 @@ class SignInRoutes(ContextResource, tag="access"):
 
     def _create_session(self, settings: Settings, identity: OidcIdentity, address: str) -> WebSession:
         """Return a new session for the user whom the provider has identified. Raises ProviderError."""
-        claims, now = dict(identity.claims), self._now()
+        claims = dict(identity.claims)
+        now = self._now()
         if claims.get("email_verified") is False:  # anybody could claim that address
             claims.pop("email", None)
         name = next((value for claim in settings.name_claims if isinstance(value := claims.get(claim), str)), "")

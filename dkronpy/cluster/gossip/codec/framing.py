@@ -113,7 +113,8 @@ class GossipKeyring:
         """Decrypt data. Raises CodecError if no key fits or the data was changed."""
         if len(data) < ENCRYPTION_OVERHEAD_BYTES or data[0] > EncryptionVersion.UNPADDED:
             raise CodecError("the data is not encrypted, or in an unknown format")
-        nonce, ciphertext = data[1 : 1 + NONCE_BYTES], data[1 + NONCE_BYTES :]
+        nonce = data[1 : 1 + NONCE_BYTES]
+        ciphertext = data[1 + NONCE_BYTES :]
         for cipher in self._ciphers.values():
             try:
                 plaintext = cipher.decrypt(nonce, ciphertext, associated)

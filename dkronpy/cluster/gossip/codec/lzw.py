@@ -25,15 +25,18 @@ class _Writer:
     def __init__(self) -> None:
         self.out = bytearray()
         self._bits = self._bit_count = 0
-        self.width, self.newest = _MIN_CODE_BITS, _END_CODE
+        self.width = _MIN_CODE_BITS
+        self.newest = _END_CODE
 
     def write(self, code: int) -> None:
-        bits, bit_count = self._bits | code << self._bit_count, self._bit_count + self.width
+        bits = self._bits | code << self._bit_count
+        bit_count = self._bit_count + self.width
         while bit_count >= 8:
             self.out.append(bits & 0xFF)
             bits >>= 8
             bit_count -= 8
-        self._bits, self._bit_count = bits, bit_count
+        self._bits = bits
+        self._bit_count = bit_count
 
     def write_phrase(self, code: int) -> bool:
         """Write a code. Returns whether any codes are left. If not, the table must be cleared."""
@@ -44,7 +47,8 @@ class _Writer:
         if self.newest < _LAST_CODE:
             return True
         self.write(_CLEAR_CODE)
-        self.width, self.newest = _MIN_CODE_BITS, _END_CODE
+        self.width = _MIN_CODE_BITS
+        self.newest = _END_CODE
         return False
 
     def end(self) -> bytes:
@@ -85,7 +89,8 @@ def decompress(data: bytes, limit: int) -> bytes:
     out: list[bytes] = []
     size = 0
     phrases = list(_LITERALS)
-    width, previous_phrase = _MIN_CODE_BITS, b""
+    width = _MIN_CODE_BITS
+    previous_phrase = b""
     bits = bit_count = 0
     for byte in data:
         bits |= byte << bit_count
@@ -97,7 +102,8 @@ def decompress(data: bytes, limit: int) -> bytes:
         bit_count -= width
         if code == _CLEAR_CODE:
             del phrases[_END_CODE + 1 :]
-            width, previous_phrase = _MIN_CODE_BITS, b""
+            width = _MIN_CODE_BITS
+            previous_phrase = b""
             continue
         if code == _END_CODE:
             return b"".join(out)

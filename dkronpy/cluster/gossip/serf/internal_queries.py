@@ -165,7 +165,8 @@ class NameConflictResolver:
 
     def _count_votes(self, answers: dict[str, bytes]) -> None:
         """Count the votes. This node gives up the name unless it has a majority. Without votes nothing happens."""
-        other, self._other = self._other, None
+        other = self._other
+        self._other = None
         own_votes = sum(self._is_vote_for_self(*answer) for answer in answers.items())
         level = logging.INFO if own_votes == len(answers) else logging.WARNING
         log.log(level, "%d of %d members voted that the name belongs to this node", own_votes, len(answers))

@@ -134,7 +134,8 @@ class MemberTable:
 
     def on_join(self, node: SwimNode) -> None:
         entry = self._entries.get(node.name)
-        status, ltime = MemberStatus.ALIVE, 0
+        status = MemberStatus.ALIVE
+        ltime = 0
         if entry is None:
             intent = self._intents.pop(node.name, None)
             if intent is not None:
@@ -142,7 +143,8 @@ class MemberTable:
                 status = MemberStatus.LEAVING if intent.leaving else MemberStatus.ALIVE
             self._entries[node.name] = MemberEntry(_member(node, status), ltime)
         else:
-            entry.member, entry.gone_at = _member(node, status), 0
+            entry.member = _member(node, status)
+            entry.gone_at = 0
         log.info("member %s joined at %s", node.name, node.address)
         self._changed()
 

@@ -256,10 +256,8 @@ class Prober:
         if len(self._relayed) >= _MAX_RELAYED_PINGS:
             log.warning("ignored an indirect ping from %s: there are too many", sender)
             return
-        target, asker = (
-            GossipAddress(ip_text(request.target), request.port or self._me.address.port),
-            _reply_address(request, sender),
-        )
+        target = GossipAddress(ip_text(request.target), request.port or self._me.address.port)
+        asker = _reply_address(request, sender)
         ping = self._make_ping(request.node)
         timer = self._context.call_later(self._profile.probe_timeout, lambda: self._on_relay_timeout(ping.seq_no))
         self._relayed[ping.seq_no] = _Relayed(request, asker, timer)

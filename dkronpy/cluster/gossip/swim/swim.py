@@ -248,7 +248,8 @@ class Swim:
         if alive.vsn:
             if len(alive.vsn) < VERSION_FIELD_BYTES:
                 raise CodecError(f"{alive.node} sent incomplete protocol versions")
-            least, greatest = alive.vsn[0], alive.vsn[1]
+            least = alive.vsn[0]
+            greatest = alive.vsn[1]
             if not 0 < least <= greatest:
                 raise CodecError(f"{alive.node} supports the impossible versions {least} to {greatest}")
         return GossipAddress(ip_text(alive.addr), alive.port or self.me.address.port)
@@ -275,7 +276,8 @@ class Swim:
             log.info("%s moved from %s to %s", node.name, node.address, address)
         self._clear_suspicion(node)
         self.sender.broadcast(alive, node.name)
-        previous_state, before = node.state, (node.meta, node.address)
+        previous_state = node.state
+        before = (node.meta, node.address)
         if alive.vsn:
             node.versions = alive.vsn[:VERSION_FIELD_BYTES]
         node.incarnation, node.meta, node.address = alive.incarnation, alive.meta, address
@@ -302,7 +304,8 @@ class Swim:
         node.address_change = move
 
         def on_result(*, is_reachable: bool) -> None:
-            move, node.address_change = node.address_change, None
+            move = node.address_change
+            node.address_change = None
             if move is None or self.nodes.get(node.name) is not node or node.address == move.to:
                 return
             if not is_reachable:  # must be newer than all messages about the old address

@@ -46,7 +46,8 @@ class MemberCertificates:
 
     def renew(self, keys: Sequence[bytes], hosts: Collection[str], now: datetime) -> None:
         """Write a new certificate if it is due, or a key or a host is new. Raises OSError."""
-        all_keys, all_hosts = self._keys | dict.fromkeys(keys or [b""]), self._hosts | dict.fromkeys(hosts)
+        all_keys = self._keys | dict.fromkeys(keys or [b""])
+        all_hosts = self._hosts | dict.fromkeys(hosts)
         if now < self._renew_at and (all_keys, all_hosts) == (self._keys, self._hosts):
             return
         member_key, intermediate_key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
@@ -59,7 +60,9 @@ class MemberCertificates:
         ]
         private = member_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
         replace_file(self._directory / MEMBER_FILE_NAME, "".join([*chain, private]))
-        self._keys, self._hosts, self._renew_at = all_keys, all_hosts, now + CERTIFICATE_LIFETIME / 2
+        self._keys = all_keys
+        self._hosts = all_hosts
+        self._renew_at = now + CERTIFICATE_LIFETIME / 2
 
     def write_authorities(self, keys: Sequence[bytes]) -> None:
         """Write the authorities of these keys. Raises OSError."""

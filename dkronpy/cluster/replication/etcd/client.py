@@ -38,7 +38,8 @@ class EtcdAdminClient:
         self._channel: rpc.Channel | None = None
 
     async def close(self) -> None:
-        channel, self._channel = self._channel, None
+        channel = self._channel
+        self._channel = None
         if channel is not None:
             await channel.close()
 

@@ -85,7 +85,8 @@ def copy_program(path: str, copy: Path) -> None:
 
 @functools.lru_cache(maxsize=4)
 def _read_version(path: str, *_cache_key: int) -> str:
-    command, devnull = [path, "--version"], subprocess.DEVNULL
+    command = [path, "--version"]
+    devnull = subprocess.DEVNULL
     with subprocess.Popen(
         command, env=_inherited_environment(), stdin=devnull, stdout=subprocess.PIPE, stderr=devnull
     ) as process:
@@ -175,7 +176,8 @@ class EtcdProcess:
 
     def _watch_process(self, pid: int, options: Mapping[str, str]) -> None:
         self._watch = watch = ProcessWatch(pid)
-        self.options, self._should_run = options, True
+        self.options = options
+        self._should_run = True
         self._ended.clear()
         watch.on_end(functools.partial(self._reap, watch))
 

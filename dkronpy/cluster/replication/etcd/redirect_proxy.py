@@ -36,7 +36,8 @@ class RedirectProxy:
     async def close(self) -> None:
         if self._server is not None:
             self._server.close()
-            self._server, self.url = None, ""
+            self._server = None
+            self.url = ""
         for tunnel in self._tunnels:
             tunnel.cancel()
         await asyncio.gather(*self._tunnels, return_exceptions=True)

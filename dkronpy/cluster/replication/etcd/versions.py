@@ -56,7 +56,8 @@ def why_incompatible(program: str, cluster: str) -> str | None:
     if not cluster:
         return None
     first, second = current = minor_version(cluster)
-    next_minor, program_minor = (first, second + 1), minor_version(program)
+    next_minor = (first, second + 1)
+    program_minor = minor_version(program)
     prerequisite = _required_release(cluster, _UPGRADE_PREREQUISITES)
     if program_minor not in (current, next_minor):
         rule = "etcd only moves up, by one minor version at a time"

@@ -49,7 +49,8 @@ def encode_change(change: HistoryChange) -> bytes:
 
 def split_batch(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
     """Yield the parts of a new batch of encoded changes."""
-    data, batch = encode([msgspec.Raw(change) for change in changes]), os.urandom(8)
+    data = encode([msgspec.Raw(change) for change in changes])
+    batch = os.urandom(8)
     starts = range(0, len(data), MAX_PART_BYTES)
     for index, start in enumerate(starts):
         yield BatchPart(server, batch, index, len(starts), data[start : start + MAX_PART_BYTES])

@@ -128,7 +128,8 @@ class LogFollower:
             if not entries or entries[-1][0] != self._position.number + len(entries):
                 # The next entries are no longer in the log, so only a peer's file can fill the gap.
                 await self.log.load()
-                self._resync.missing_entry, self._position = self._position.number + 1, None
+                self._resync.missing_entry = self._position.number + 1
+                self._position = None
                 return
             self._position, applied = await self._file.apply(entries)
             self.last_own_part = next(
@@ -161,7 +162,8 @@ class LogFollower:
 
     async def _replace_file(self, fetch: FetchFile) -> None:
         """Download a peer's file. Meanwhile, a checkpoint at the log's start keeps the peers from trimming the log."""
-        self._copying, self._position = True, None
+        self._copying = True
+        self._position = None
         try:
             await self.log.write_checkpoint(self._name, START_POSITION)
             await self._resync.replace_file(fetch)

@@ -154,7 +154,8 @@ class ReplicatedHistory(SqliteHistory):
             self.up_to_date.set()
 
     async def _apply_remaining_entries(self, state: ReplicaState) -> None:
-        history_log, number = HistoryLog(self._log_store, state.era), state.position.number
+        history_log = HistoryLog(self._log_store, state.era)
+        number = state.position.number
         await history_log.load()
         if number < history_log.tail.number:
             log.warning("the history lacks what only the other servers have stored while this one was away")
@@ -167,7 +168,9 @@ class ReplicatedHistory(SqliteHistory):
         if self._workers is not None:
             self._workers.writer.stop()
             self._switched.set()
-        self._alone, self._workers, self._started_workers = alone, None, None
+        self._alone = alone
+        self._workers = None
+        self._started_workers = None
         self._pruner.concurrency = 1 if era is None else _MAX_CONCURRENT_PRUNES
         if era is not None:
             history_log = HistoryLog(self._log_store, era)

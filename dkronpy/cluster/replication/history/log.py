@@ -97,7 +97,8 @@ class HistoryLog:
     def __init__(self, store: Store, era: str) -> None:
         self._store = store
         root = f"{KEY_PREFIX}{quote(era, safe='')}/"
-        self._entry_prefix, self._position_prefix = f"{root}log/", f"{root}at/"
+        self._entry_prefix = f"{root}log/"
+        self._position_prefix = f"{root}at/"
         self._head_key, self._tail_key, self._checkpoint_prefix = (
             self._position_prefix + name for name in ("head", "tail", "server/")
         )
@@ -199,7 +200,8 @@ class HistoryLog:
         If a response was lost, another server's entry may have the returned number. The given entry is then not in the
         log and never will be, so the caller has to check."""
         while True:
-            position, outcome_unknown = self.head.after(entry), False
+            position = self.head.after(entry)
+            outcome_unknown = False
             guard = self._guard(self._head_key)
             head = Put(self._head_key, _encode(position))
             while True:

@@ -175,7 +175,8 @@ class ReplicaFile:
         await self._database.close()
         try:
             await asyncio.to_thread(self._swap_files, backup_path)
-            self.damage, self.has_diverged = "", False
+            self.damage = ""
+            self.has_diverged = False
         except OSError as error:
             raise HistoryError(f"can't replace the history {self._path}: {error}") from error
         finally:

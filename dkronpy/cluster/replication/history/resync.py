@@ -65,7 +65,8 @@ class ReplicaResync:
 
         The marker only counts after this server has asked for it. An earlier marker may be months old, and would
         replace the history of servers that merely don't answer yet."""
-        file, reasons = self._file, list[str]()
+        file = self._file
+        reasons = list[str]()
         if not self._has_asked_operator:
             await file.discard_choice()
         chosen = await file.is_chosen()  # so that every other server is asked after the choice

@@ -276,10 +276,8 @@ def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     if problems := executors.check_executor_config(job.executor, job.executor_config):
         yield from problems
         return
-    config, why = (
-        executors.parse_executor_config(job.executor, job.executor_config),
-        f"role {role.name!r} does not allow that",
-    )
+    config = executors.parse_executor_config(job.executor, job.executor_config)
+    why = f"role {role.name!r} does not allow that"
     if isinstance(config, HttpConfig):
         yield from _http_refusals(config, why)
         return

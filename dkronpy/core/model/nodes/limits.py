@@ -80,7 +80,8 @@ def _words_match(words: Sequence[str], patterns: Sequence[str]) -> bool:
 def _program_matches(path: str, pattern: str) -> bool:
     """Return whether a path matches a pattern. A wildcard never matches `/` or `..`, so it can't leave its
     directory."""
-    parts, globs = path.split("/"), pattern.split("/")
+    parts = path.split("/")
+    globs = pattern.split("/")
     return len(parts) == len(globs) and all(
         part == glob or (part not in ("", ".", "..") and fnmatchcase(part, glob))
         for part, glob in zip(parts, globs, strict=True)

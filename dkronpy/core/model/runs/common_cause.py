@@ -155,7 +155,8 @@ def _find_unreachable(line: str) -> tuple[str, str]:
     match = re.search(_ENDPOINT_PATTERN, line)
     if match is None or re.search(_PROXY_PATTERN, line):
         return "", ""
-    endpoint, reason = match[match.lastindex or 0].rstrip(".:"), re.search(_CONNECT_FAILURE_PATTERN, line)
+    endpoint = match[match.lastindex or 0].rstrip(".:")
+    reason = re.search(_CONNECT_FAILURE_PATTERN, line)
     if re.fullmatch(_SOCKET_PATTERN, endpoint, re.ASCII) and (reason or re.search(_NO_SOCKET_PATTERN, line)):
         _, postgresql, port = endpoint.partition("/.s.PGSQL.")
         return "", f"port {port}" if postgresql else re.sub("^/var/run/", "/run/", endpoint)

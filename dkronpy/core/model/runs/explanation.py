@@ -87,7 +87,9 @@ def describe_exclusion(calendar: str) -> str:
 def explain_reason(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
     """Explain why a run waits or did not take place. `name_run` returns a label for another run of the job, given its
     id. A reason that only another release knows is returned unchanged."""
-    obstacle, reason, error = execution.obstacle or Obstacle(), execution.reason, execution.error
+    obstacle = execution.obstacle or Obstacle()
+    reason = execution.reason
+    error = execution.error
     if obstacle.calendar or obstacle.blackout:
         return f"{describe_exclusion(obstacle.calendar)} excludes that time"
     if obstacle.full_groups and reason == Reason.GROUP_FULL:

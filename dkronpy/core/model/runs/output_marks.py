@@ -32,7 +32,8 @@ class OutputMarks:
         # Halve the resolution until the marks fit.
         while len(self.marks) > MAX_OUTPUT_MARKS:
             self.step *= 2
-            marks, self.marks = self.marks[1:], self.marks[:1]
+            marks = self.marks[1:]
+            self.marks = self.marks[:1]
             for mark in marks:
                 self._add_mark(*mark)
 

@@ -38,7 +38,8 @@ def expected_members(tags: Mapping[str, str], members: Iterable[Member]) -> list
 
 def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor, and whose limits allow the job."""
-    executor, config = job.executor, job.executor_config
+    executor = job.executor
+    config = job.executor_config
     with_executor = (
         members if executor in UNIVERSAL_EXECUTORS else [member for member in members if member.can_run(executor)]
     )

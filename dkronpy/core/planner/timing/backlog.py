@@ -59,7 +59,8 @@ class DecidedFires:
 
     def has_any_in(self, after: TimeNs, until: TimeNs) -> bool:
         """Return whether any fire in (after, until] is decided."""
-        fire, index = self._next_decided(after), bisect_right(self.early, after)
+        fire = self._next_decided(after)
+        index = bisect_right(self.early, after)
         return (
             (fire is not None and fire <= until)
             or (index < len(self.early) and self.early[index] <= until)
@@ -160,7 +161,8 @@ def split_by_definition(
     for after, until in ranges:
         for index, (start, job) in enumerate(timeline):
             end = timeline[index + 1][0] if index + 1 < len(timeline) else until
-            low, high = max(after, start), min(until, end)
+            low = max(after, start)
+            high = min(until, end)
             if job is not None and low < high:
                 parts.append((job, low, high))
     return parts
@@ -171,7 +173,8 @@ def decide_span(
 ) -> tuple[list[Decision], TimeNs]:
     """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it."""
     decisions: list[Decision] = []
-    position, individual_until = span.after, 0
+    position = span.after
+    individual_until = 0
     while len(decisions) < limit:
         fire = next_fire(span.job, span.schedule, position)
         if fire is None or fire > span.until:

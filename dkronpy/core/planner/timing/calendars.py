@@ -116,7 +116,8 @@ def list_excluded_periods(calendar: Calendar, now: TimeNs, count: int) -> tuple[
 
 def _merge_spans(spans: tuple[TimeSpans, ...], after: TimeNs, before: TimeNs) -> Iterator[tuple[TimeNs, TimeNs]]:
     """Yield the (start, end) of each period that any of the spans covers and that begins in [after, before)."""
-    time, start = after, after
+    time = after
+    start = after
     for _ in range(MAX_SEARCHED_SPANS):
         if time >= before:
             break

@@ -59,7 +59,8 @@ def correct_job(
     """Return the changes to one job for a cursor that is set back to just before `now`. `timeline` has the job's
     definitions with the time from which each applied. `runs` are its runs in the store, and `records` its executions in
     the history that reach beyond `rewind_time(now)`."""
-    correction, rewind_to = JobCorrection(state), rewind_time(now)
+    correction = JobCorrection(state)
+    rewind_to = rewind_time(now)
     skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
     # A backlog may still include fires that ran early and are due by now, so no known early fire is dropped.
     ran = {*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)}
@@ -190,7 +191,8 @@ def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], r
 
 def _correct_state(state: JobState, now: TimeNs) -> JobState:
     """Return the state with nothing decided since the cursor's new time."""
-    adopting, rewind_to = state.adopting, rewind_time(now)
+    adopting = state.adopting
+    rewind_to = rewind_time(now)
     return msgspec.structs.replace(
         without_future_runs(state, now),
         decided=min(state.decided, rewind_to - 1),

@@ -104,7 +104,8 @@ class JobDefinitions:
 
     def edits_to_adopt(self, name: str) -> list[Edit]:
         """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
-        edits, adoption = self.backlogs[name].edits, self.state(name).adopting
+        edits = self.backlogs[name].edits
+        adoption = self.state(name).adopting
         return edits if adoption is None else [edit for edit in edits if edit.since <= adoption.since]
 
     def backlog_spans(self, name: str, edits: Sequence[Edit]) -> list[BacklogSpan]:
@@ -119,7 +120,8 @@ class JobDefinitions:
         )
         if not parts:
             return spans
-        settled, early = self.decided_fires(name, edits), early_fires(state)
+        settled = self.decided_fires(name, edits)
+        early = early_fires(state)
         for job, after, until in _split_at(early[-1], parts) if early else parts:
             schedule = self.schedule(job)
             fire = None if schedule is None else next_fire(job, schedule, after)
@@ -136,9 +138,12 @@ class JobDefinitions:
         """Return the spans of a new job's fires from before its creation. An `@after` schedule may start late, so its
         fire still counts within that grace period, whatever a deleted job of the same name ran."""
         spans: list[BacklogSpan] = []
-        previous, adoption, deleted_at = self.backlogs[name].adopted, self.state(name).adopting, 0
+        previous = self.backlogs[name].adopted
+        adoption = self.state(name).adopting
+        deleted_at = 0
         for edit in edits:
-            job, since = edit.job, edit.since
+            job = edit.job
+            since = edit.since
             schedule = self.schedule(job) if job is not None and previous is None else None
             if job is not None and schedule is not None and schedule.grace is not None:
                 after = max(0, since - schedule.grace - 1)
@@ -157,10 +162,12 @@ class JobDefinitions:
     def decided_fires(self, name: str, edits: Sequence[Edit]) -> DecidedFires | None:
         """Return which fires after the first of these edits are decided already, or None if there are none. The adopted
         definition was scheduled up to the cursor, apart from the backlogs in `Cursor.sweeps`."""
-        old, state = self.backlogs[name].adopted, self.state(name)
+        old = self.backlogs[name].adopted
+        state = self.state(name)
         if not edits:
             return None
-        since, until = edits[0].since, self.cursor.decided_until(name)
+        since = edits[0].since
+        until = self.cursor.decided_until(name)
         schedule = None if old is None or until <= since else self.schedule(old)
         early = early_fires(state)
         if schedule is None and not state.settled and not early:
@@ -178,7 +185,8 @@ class JobDefinitions:
 
     def add_edit(self, name: str, edit: Edit) -> None:
         """Add an edit, unless it is known. The edits of a job arrive in order."""
-        backlog, upcoming = self.backlogs.get(name), self.upcoming_edits.get(name)
+        backlog = self.backlogs.get(name)
+        upcoming = self.upcoming_edits.get(name)
         known = upcoming or (backlog and backlog.edits)
         if edit.since > (known[-1].since if known else self.state(name).adopted):
             self.upcoming_edits.setdefault(name, deque()).append(edit)
@@ -224,7 +232,8 @@ class JobDefinitions:
             self.cursor = msgspec.structs.replace(
                 self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep)
             )
-            entries, self.timeline = self.timeline.entries(), FireTimeline()
+            entries = self.timeline.entries()
+            self.timeline = FireTimeline()
             for job, schedule in entries:
                 self.timeline.put(job, schedule, max(self.cursor.decided_until(job.name), job.since))
                 yield

@@ -108,8 +108,10 @@ class AcknowledgePageRoutes(ContextResource, tag="notifications"):
         return _render_page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
 
     def _render_form(self, job: str) -> web.Response:
-        state, now = state_of(self._mirror, job), self._now()
-        since, acknowledgement = failing_since(state) or now, self._active.get().acknowledgement(job)
+        state = state_of(self._mirror, job)
+        now = self._now()
+        since = failing_since(state) or now
+        acknowledgement = self._active.get().acknowledgement(job)
         return _render_page(
             f"{job} {'keeps failing' if state.is_flapping else 'is broken'}",
             f"It began {_format_age(since, now)} ago, at {format_rfc3339(since)[:16].replace('T', ' ')} UTC.",

@@ -112,7 +112,9 @@ class NotificationExplainer:
     """Explains for each receiver whether it was notified of one failure."""
 
     def __init__(self, failure: JobFailure, records: FailureRecords, show: TimeFormatter) -> None:
-        self._failure, self._records, self._show = failure, records, show
+        self._failure = failure
+        self._records = records
+        self._show = show
         self._channels = {name: record.channel for name, record in sorted(records.channels.items())}
         job = records.job
         self._messages = [
@@ -134,7 +136,8 @@ class NotificationExplainer:
 
     def explain(self) -> dict[str, ChannelVerdict]:
         """Return the explanations by channel. An explanation that holds for all channels has the key ""."""
-        job, group = self._records.job, self._failure.group
+        job = self._records.job
+        group = self._failure.group
         named = any(group in (one.subject.outage.group, one.subject.outage.last) for one in self._about_failure)
         if not named and (words := self._explain_exemption()):
             return {"": ChannelVerdict(NotifiedState.NOT_TOLD, words)}
@@ -155,7 +158,9 @@ class NotificationExplainer:
 
     def _explain_exemption(self) -> str:
         """Say why nobody is ever notified of such a run; "" if somebody may be."""
-        job, run, failed = self._records.job, self._failure.run, self._failure.failed_attempts
+        job = self._records.job
+        run = self._failure.run
+        failed = self._failure.failed_attempts
         if any(one.reason == Reason.SHADOW for one in run) or (job is not None and job.shadow):
             return "The job was a shadow, and nobody hears of those."
         if any(one.state.is_final and not one.success for one in run):
@@ -174,7 +179,8 @@ class NotificationExplainer:
         return ""
 
     def _explain_channel(self, channel: str) -> ChannelVerdict:
-        failure, records = self._failure, self._records
+        failure = self._failure
+        records = self._records
         own = [one for one in self._messages if one.notification.channel == channel]
         about = [one for one in own if failure.is_part_of(one.subject.outage) and not one.subject.is_recovery]
         earlier = self._earlier_open_messages(own)
@@ -197,9 +203,11 @@ class NotificationExplainer:
 
     def _earlier_open_messages(self, messages: Sequence[_JobMessage]) -> list[_JobMessage]:
         """Return the messages that had already reported the job as broken or flapping, with no recovery after them."""
-        failure, earlier = self._failure, list[_JobMessage]()
+        failure = self._failure
+        earlier = list[_JobMessage]()
         for message in messages:
-            subject, outage = message.subject, message.subject.outage
+            subject = message.subject
+            outage = message.subject.outage
             if outage.since >= failure.at or failure.is_part_of(outage) or outage.problem is OutageKind.UNUSUAL:
                 continue
             if subject.ended or (earlier and _incident_key(earlier[-1].subject) != _incident_key(subject)):
@@ -237,7 +245,8 @@ class NotificationExplainer:
         )
 
     def _explain_delivery(self, message: _JobMessage) -> ChannelVerdict:
-        (notification, subject), show = message, self._show
+        notification, subject = message
+        show = self._show
         place = f" in place of {subject.instead_of}" if subject.instead_of else ""
         if notification.sent:
             notes = {
@@ -303,10 +312,12 @@ class NotificationExplainer:
 
     def _explain_threshold(self) -> ChannelVerdict | None:
         """Explain that the failures have not reached the job's `notify.after`, if so."""
-        job, streak = self._records.job, self._records.streak
+        job = self._records.job
+        streak = self._records.streak
         if job is None or not streak.runs:
             return None
-        notify, due_at = job.notify, streak.since + job.notify.min_outage_duration
+        notify = job.notify
+        due_at = streak.since + job.notify.min_outage_duration
         # The required number of failures is ignored for problems that the next run won't fix. For a run that never
         # started, only the absence of a message proves that the number was applied.
         counts = any(one.state.may_have_run for one in self._failure.failed_attempts) or (
@@ -331,7 +342,9 @@ class NotificationExplainer:
     def _explain_rule(self, channel: str) -> ChannelVerdict | None:
         """Name a rule that suppresses the notification. Rules have exceptions, so it must be certain that none was
         sent."""
-        records, failed, job = self._records, self._failure.failed_attempts, self._records.job
+        records = self._records
+        failed = self._failure.failed_attempts
+        job = self._records.job
         if job is None or not self._is_retained or any(one.receiver[0] == channel for one in records.log):
             return None
         ordinary = job.notify.level is not Urgency.URGENT and not self._about_failure
@@ -360,7 +373,8 @@ class NotificationExplainer:
 
     def _explain_unknown(self, channel: str) -> ChannelVerdict:
         """Say why the records don't show whether the channel was notified."""
-        records, at = self._records, self._failure.at
+        records = self._records
+        at = self._failure.at
         log_entry = next((one for one in records.log if one.receiver[0] == channel), None)
         truncated = (one for one in records.notifications if one.more and one.channel == channel)
         if log_entry is not None:

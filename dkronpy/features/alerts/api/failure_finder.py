@@ -44,7 +44,9 @@ class FailureFinder:
     """Finds the failures of one job, as one caller may see them. It takes a snapshot, so it serves one response."""
 
     def __init__(self, context: ApiContext, visibility: Visibility, job: Job) -> None:
-        self._context, self._visibility, self._job = context, visibility, job
+        self._context = context
+        self._visibility = visibility
+        self._job = job
         self._mirror = mirror = context.services.mirror
         self._state = state_of(mirror, job.name)
         self._notified = 0 if mirror.cursor is None else mirror.cursor.value.notified
@@ -84,7 +86,8 @@ class FailureFinder:
         return None
 
     async def explain(self, failure: JobFailure, edits: Sequence[Edit], now: TimeNs, show: TimeFormatter) -> ToldSchema:
-        outage, notified = self._state.outage, self._state.told
+        outage = self._state.outage
+        notified = self._state.told
         outage = outage if outage is not None and failure.is_part_of(outage) else None
         job = next((edit.job for edit in reversed(edits) if edit.since <= failure.at), None)
         decided = (
@@ -119,17 +122,22 @@ class FailureFinder:
     async def _find_streak(self, failure: JobFailure, outage: Outage | None) -> FailureStreak:
         """Return the series of failed runs: from the `outage` if the job's state still has it, or else from the
         history."""
-        reader, query, group = self._context.executions, ExecutionQuery(job=self._job.name), failure.group or failure.at
+        reader = self._context.executions
+        query = ExecutionQuery(job=self._job.name)
+        group = failure.group or failure.at
         earlier, complete = await reader.newest(replace(query, until=group), _MAX_READ_RECORDS)
         runs = group_by_run(earlier)
         last_success = max((end for end in _success_times(runs) if end < failure.at), default=0)
         if outage is not None:
             return FailureStreak(last_success, outage.ended, outage.since, outage.count)
-        later, length, whole = list[list[Execution]](), MINUTE, True
+        later = list[list[Execution]]()
+        length = MINUTE
+        whole = True
         # The history returns the newest runs first, so look for the next success in growing steps.
         while whole and not _success_times(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
             found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MAX_READ_RECORDS)
-            later, length = group_by_run(found) if whole else [], length * 4
+            later = group_by_run(found) if whole else []
+            length = length * 4
         ended = min(_success_times(later), default=0)
         failed = [run for run in (*runs, *later) if last_success < _end_time(run) < ended and _is_failure(run)]
         is_start_known = last_success > 0 or (complete and await reader.count(query) >= self._state.ended_count)

@@ -103,7 +103,8 @@ class RecipientRoutes(ContextResource, tag="notifications"):
     ) -> dict[str, RecipientsSchema]:
         """Who is notified about each of several jobs, by job."""
         jobs = {name: find_job(self._mirror, name) for name in names}
-        channels, visibility = self._find_channels(request), self._context.visibility(request)
+        channels = self._find_channels(request)
+        visibility = self._context.visibility(request)
         return {
             name: self._describe(job.value, channels)
             for name, job in jobs.items()

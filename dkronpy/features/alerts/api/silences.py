@@ -46,7 +46,8 @@ class SilenceCache:
     def get(self) -> ActiveSilences:
         now = self._now()
         if self._active is None or not self._computed_at <= now < (self._active.until or NEVER):
-            self._active, self._computed_at = ActiveSilences(self._mirror.table(SILENCES), now), now
+            self._active = ActiveSilences(self._mirror.table(SILENCES), now)
+            self._computed_at = now
         return self._active
 
     def _on_change(self, _: Sequence[RecordChange]) -> None:
@@ -91,7 +92,8 @@ class SilenceSchema(msgspec.Struct, frozen=True):
 
 
 def describe_silence(id: str, silence: Silence, scope: AlertScope, now: TimeNs) -> SilenceSchema:
-    until, seen = silent_until(silence, now), scope.redact_silence(silence)
+    until = silent_until(silence, now)
+    seen = scope.redact_silence(silence)
     return SilenceSchema(
         id=id,
         jobs=seen.jobs,
@@ -115,7 +117,8 @@ def describe_silences(
     context: ApiContext, silences: SilenceWriter, visibility: Visibility, job: str = ""
 ) -> list[SilenceSchema]:
     """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
-    now, scope = context.services.now(), AlertScope(context, visibility)
+    now = context.services.now()
+    scope = AlertScope(context, visibility)
     return [
         describe_silence(id, silence, scope, now)
         for id, silence in silences.current().items()

@@ -27,7 +27,8 @@ LabelAndValue = tuple[str, str]
 
 def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Iterator[MessageSection]:
     """Yield the sections of a message that describe one job."""
-    format_time, subject = job_time_formatter(job.job, facts.now), job.subject
+    format_time = job_time_formatter(job.job, facts.now)
+    subject = job.subject
     # A receiver that was notified of the failure only needs to learn that it is over.
     is_known_recovery = subject.ended > 0 and (facts.was_outage_notified(job) or subject.flapping is not None)
     execution = job.failed_executions[0] if job.failed_executions and not is_known_recovery else None
@@ -113,7 +114,8 @@ def _flapping_rows(
 
 def _outage_rows(facts: MessageFacts, job: SubjectFacts, format_time: TimeFormatter) -> Iterator[LabelAndValue]:
     """Yield the rows that say from when until when the job did not work."""
-    subject, outage = job.subject, job.subject.outage
+    subject = job.subject
+    outage = job.subject.outage
     failed = outage.problem is OutageKind.FAILED
     since = format_time(outage.since) + ("" if outage.blocked_by else f" ({pluralize(outage.count, 'run')})")
     if not outage.ended:
@@ -168,7 +170,8 @@ def _describe_changes(job: SubjectFacts, execution: Execution | None, format_tim
     if success.node != execution.node:
         yield f"It ran on {success.node} then, and on {execution.node} now."
     if execution.started and execution.finished and success.started and execution.state is not State.LOST:
-        duration, earlier_duration = execution.finished - execution.started, success.finished - success.started
+        duration = execution.finished - execution.started
+        earlier_duration = success.finished - success.started
         if max(duration, earlier_duration) > SECOND and not earlier_duration / 2 <= duration <= earlier_duration * 2:
             yield f"It took {format_span(earlier_duration)} then, and {format_span(duration)} now."
 
@@ -186,7 +189,8 @@ def _advise(
     facts: MessageFacts, job: SubjectFacts, execution: Execution | None, format_time: TimeFormatter
 ) -> Iterator[str]:
     """Yield sentences that tell the reader what to do next. Some may be empty."""
-    subject, condition = job.subject, write_headline(facts, job).condition
+    subject = job.subject
+    condition = write_headline(facts, job).condition
     if condition is JobCondition.CLOSED:
         yield "It had not recovered."
     elif condition is JobCondition.RELAPSED:
@@ -220,7 +224,8 @@ def describe_blocked_jobs(job: SubjectFacts) -> str:
 
 
 def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | None) -> Iterator[str]:
-    outage, condition = job.subject.outage, describe_problem(job, facts.now).condition
+    outage = job.subject.outage
+    condition = describe_problem(job, facts.now).condition
     if outage.node:
         yield node_advice(outage.node, job.presence)
     match condition:
@@ -273,7 +278,8 @@ def _extrapolate_trend(facts: MessageFacts, job: SubjectFacts, definition: Job, 
         "its expected time": definition.expected,
         "the time between two runs": job.interval,
     }
-    daily, coming = _daily_slowdown(facts, trend), list[str]()
+    daily = _daily_slowdown(facts, trend)
+    coming = list[str]()
     for name, limit in sorted(limits.items(), key=lambda pair: pair[1]):
         if 0 < limit <= trend.last:
             yield f"It already takes longer than {name} ({format_span(limit)})."

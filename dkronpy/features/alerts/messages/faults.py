@@ -30,7 +30,8 @@ def format_alarm_end(template: str, alarm: str) -> str:
 
 def fault_title(fault: SubjectFacts) -> str:
     """Return the current state of the alarm in a few words."""
-    name, outage = fault.subject.name, fault.subject.outage
+    name = fault.subject.name
+    outage = fault.subject.outage
     if _is_node_back(fault):
         return f"{outage.node} was gone, but is back"
     if not _is_repaired(fault):
@@ -53,7 +54,8 @@ def is_resolved(fault: SubjectFacts) -> bool:
 
 def fault_section(facts: MessageFacts, fault: SubjectFacts, title: str = "") -> MessageSection:
     """Return the section below the fault's title. It adds no advice, because an alarm's text includes that."""
-    outage, format_time = fault.subject.outage, job_time_formatter(None, facts.now)
+    outage = fault.subject.outage
+    format_time = job_time_formatter(None, facts.now)
     if outage.ended:
         rows = (
             ("Alarm", fault.subject.name),
@@ -74,7 +76,8 @@ def _is_node_back(fault: SubjectFacts) -> bool:
 
 
 def _is_repaired(fault: SubjectFacts) -> bool:
-    name, outage = fault.subject.name, fault.subject.outage
+    name = fault.subject.name
+    outage = fault.subject.outage
     # The record has no field that says why the alarm ended, so its closing text is compared with the templates.
     other_ends = (*UnrepairedEnd, *_find_check(fault).other_end_texts)
     return outage.ended > 0 and all(outage.detail != format_alarm_end(end, name) for end in other_ends)

@@ -47,7 +47,8 @@ def current_facts(
     """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
     if not subject.outage.concerns_job:
         return SubjectFacts(_refresh_alarm(subject, mirror), presence=_node_presence(subject, None, mirror, members))
-    stored, state = mirror.jobs.get(subject.name), mirror.states.get(subject.name)
+    stored = mirror.jobs.get(subject.name)
+    state = mirror.states.get(subject.name)
     job = None if stored is None else stored.value
     relapsed = False
     if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
@@ -71,7 +72,9 @@ def current_facts(
 def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> NotificationSubject:
     """Mark the subject as ended if its job has succeeded since. The job's state has no outage that would show this,
     because disabling a job deletes its outage."""
-    outage, flapping, ended = subject.outage, subject.flapping, state.last_success or 0
+    outage = subject.outage
+    flapping = subject.flapping
+    ended = state.last_success or 0
     if ended <= max(outage.since, outage.noticed):
         return subject
     return replace(subject, outage=replace(outage, ended=ended), flapping=flapping and replace(flapping, ended=ended))
@@ -79,7 +82,8 @@ def _end_if_succeeded(subject: NotificationSubject, state: JobState) -> Notifica
 
 def _refresh_job(subject: NotificationSubject, newest: Outage, state: JobState) -> NotificationSubject:
     """Update a subject whose outage was open when the notification was created. `newest` is the latest outage."""
-    outage, flapping = subject.outage, subject.flapping
+    outage = subject.outage
+    flapping = subject.flapping
     if newest.since < outage.since:
         return subject
     if newest.problem is OutageKind.UNUSUAL and outage.problem is not OutageKind.UNUSUAL:  # unusual runs succeed
@@ -157,7 +161,8 @@ class FactGatherer:
     ) -> MessageFacts:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
-        members, silences = self.members(), ActiveSilences(self.mirror.table(SILENCES), now)
+        members = self.members()
+        silences = ActiveSilences(self.mirror.table(SILENCES), now)
         exclusions = Exclusions({name: stored.value for name, stored in self.mirror.calendars.items()})
         jobs = [
             self._with_mirror_data(current_facts(subject, self.mirror, members, silences).with_check(self.checks))
@@ -176,7 +181,8 @@ class FactGatherer:
         return MessageFacts(notification, tuple(jobs), now, public_url, all(complete))
 
     def _with_mirror_data(self, facts: SubjectFacts) -> SubjectFacts:
-        job, outage = facts.job, facts.subject.outage
+        job = facts.job
+        outage = facts.subject.outage
         if job is None or facts.subject.trend is not None:
             return facts
         runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
@@ -190,8 +196,10 @@ class FactGatherer:
         )
 
     async def _with_run(self, facts: SubjectFacts) -> SubjectFacts:
-        subject, outage = facts.subject, facts.subject.outage
-        name, group = subject.name, _last_run(outage)
+        subject = facts.subject
+        outage = facts.subject.outage
+        name = subject.name
+        group = _last_run(outage)
         if subject.trend is not None or not group:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
@@ -280,7 +288,8 @@ async def _apply_readers(jobs: list[SubjectFacts], order: Sequence[int], *reader
 def _changed_fields(before: Mapping[str, Any], after: Mapping[str, Any], path: str = "") -> Iterator[str]:
     """Yield the names of the fields that differ, such as `executor_config.command`."""
     for name in {**before, **after}:
-        old, new = before.get(name), after.get(name)
+        old = before.get(name)
+        new = after.get(name)
         if isinstance(old, dict) and isinstance(new, dict) and not path:
             yield from _changed_fields(cast("dict[str, Any]", old), cast("dict[str, Any]", new), f"{name}.")
         elif old != new:
@@ -290,7 +299,8 @@ def _changed_fields(before: Mapping[str, Any], after: Mapping[str, Any], path: s
 def _detail_priority(facts: SubjectFacts) -> tuple[bool, ...]:
     """Return a sort key that puts the subjects first whose details help most. Alarms, recovered jobs, and jobs that
     only wait for a node or a parent come later."""
-    subject, outage = facts.subject, facts.subject.outage
+    subject = facts.subject
+    outage = facts.subject.outage
     is_waiting = bool(outage.node or outage.blocked_by)
     return not outage.concerns_job, subject.ended > 0, not facts.is_urgent, is_waiting, not facts.is_broken
 
@@ -311,7 +321,8 @@ def _with_attempts(facts: SubjectFacts, executions: Sequence[Execution]) -> Subj
     if not executions:
         return facts
     attempts = {(execution.attempt, execution.node): execution for execution in executions}
-    cancelled, run = False, list[Execution]()
+    cancelled = False
+    run = list[Execution]()
     for last in Run(executions).last_attempts():
         before = attempts.get((last.attempt - 1, last.retry_of or last.node)) if _is_cancelled_retry(last) else None
         cancelled |= before is not None

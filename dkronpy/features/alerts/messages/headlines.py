@@ -40,7 +40,9 @@ class JobCondition(Enum):
     CLOSED = "No longer watched", "is no longer watched", "are no longer watched"
 
     def __init__(self, title: str, one: str, several: str) -> None:
-        self.title, self.singular, self.plural = title, one, several
+        self.title = title
+        self.singular = one
+        self.plural = several
 
     @property
     def is_good(self) -> bool:
@@ -74,7 +76,8 @@ def describe_problem(facts: SubjectFacts, now: TimeNs) -> Headline:
 
 
 def _describe_failure(facts: SubjectFacts, _: TimeNs) -> Headline:
-    outage, failed = facts.subject.outage, facts.failed_executions
+    outage = facts.subject.outage
+    failed = facts.failed_executions
     if not failed:
         return Headline(
             JobCondition.FAILED, "failed", outage.node and f" on {outage.node}", outage.detail or outage.cause
@@ -192,7 +195,8 @@ _ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "e
 
 
 def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
-    subject, occasion = job.subject, facts.occasion(job)
+    subject = job.subject
+    occasion = facts.occasion(job)
     problem = describe_problem(job, facts.now)
     if occasion is NotificationReason.CLOSED:
         closed = Headline(JobCondition.CLOSED, "is no longer watched")

@@ -46,7 +46,8 @@ def without_links(message: AlertMessage, links: Collection[MessageLink]) -> Aler
 class ChatMarkup(ABC):
     """The markup language of a chat service. Callers lay out a section's table (`facts`) themselves."""
 
-    bold, bullet = "**", "-"
+    bold = "**"
+    bullet = "-"
 
     @abstractmethod
     def escape(self, line: str) -> str: ...
@@ -86,7 +87,8 @@ def escape_for_slack(text: str) -> str:
 class SlackMarkup(ChatMarkup):
     """Slack's markup language, mrkdwn."""
 
-    bold, bullet = "*", "•"
+    bold = "*"
+    bullet = "•"
 
     def escape(self, line: str) -> str:
         return escape_for_slack(_without_fences(line))

@@ -106,7 +106,8 @@ def body_text(message: AlertMessage) -> str:
     """Return what follows the subject, as plain text."""
     parts: list[str] = []
     for section in message.sections:
-        title, text = to_single_line(section.title), "\n\n".join(filter(None, _text_blocks(section)))
+        title = to_single_line(section.title)
+        text = "\n\n".join(filter(None, _text_blocks(section)))
         parts.append(f"{title}\n{'-' * len(title)}\n{text}" if title else text)
     parts.append("\n".join(map(to_single_line, message.notes)))
     return "\n\n".join(filter(None, parts))

@@ -51,7 +51,8 @@ class Messenger:
 
     async def try_send(self, id: str, notification: Notification) -> DeliveryResult:
         """Send a notification and return the result. While the receiver's rate limit lasts, fail without a request."""
-        channel, limit = self._channels.get(notification.channel), self._rate_limits.get(notification.channel)
+        channel = self._channels.get(notification.channel)
+        limit = self._rate_limits.get(notification.channel)
         if limit is not None and limit.channel == channel and self._now() < limit.until:
             return DeliveryResult(id, self._now(), limit.error)
         try:
@@ -69,7 +70,8 @@ class Messenger:
     async def send(self, id: str, notification: Notification) -> None:
         """Write the message and deliver it to the notification's channel. The id is the same in each attempt, so that
         receivers can recognise a repetition. Raises DeliveryError."""
-        settings, now = self._settings(), self._now()
+        settings = self._settings()
+        now = self._now()
         try:
             if notification.channel == OWNER_CHANNEL:
                 channel = build_owner_channel(notification.address, self._channels, self._decrypt_channel, settings)

@@ -40,7 +40,8 @@ def truncate(line: str, limit: int) -> str:
 def _shorter_versions(message: AlertMessage) -> Iterator[AlertMessage]:
     """Yield the message, and then shorter and shorter versions of it."""
     yield message
-    notes, sections = (*message.notes, SHORTENED_NOTE), message.sections
+    notes = (*message.notes, SHORTENED_NOTE)
+    sections = message.sections
     for lines in (40, 30, 20, 16, 13, 10, 8, 6, 5):
         yield replace(message, sections=_shorten_all(sections, lines, MAX_PARAGRAPH_CHARS), notes=notes)
     sections = _shorten_all(sections, 5, MAX_PARAGRAPH_CHARS)
@@ -78,7 +79,8 @@ def _shorten_all(sections: tuple[MessageSection, ...], lines: int, width: int) -
 
 def _shorten_section(section: MessageSection, lines: int, width: int) -> MessageSection:
     """Limit the section's list and output to `lines` lines, and each of its texts to `width` characters."""
-    items, output = section.items, section.output.split("\n")
+    items = section.items
+    output = section.output.split("\n")
     if len(items) > lines:
         items = (*items[: lines - 2], _ELLIPSIS, items[-1])  # the last one may say how many more there are
     if len(output) > lines:

@@ -65,7 +65,8 @@ def _group_jobs(facts: MessageFacts) -> dict[GroupHeading, list[SubjectFacts]]:
 
 
 def _choose_heading(facts: MessageFacts, job: SubjectFacts) -> GroupHeading:
-    outage, condition = job.subject.outage, write_headline(facts, job).condition
+    outage = job.subject.outage
+    condition = write_headline(facts, job).condition
     if not job.is_broken or condition in (JobCondition.FLAPPING, JobCondition.ACKNOWLEDGED):
         return GroupHeading(condition)
     if outage.node:
@@ -83,7 +84,8 @@ def _cluster_faults(facts: MessageFacts) -> list[SubjectFacts]:
 
 def summary_title(facts: MessageFacts, *, brief: bool) -> str:
     """Return the subject line. With `brief`, say less about each group, so that all groups fit."""
-    groups, more = _group_jobs(facts), facts.notification.more
+    groups = _group_jobs(facts)
+    more = facts.notification.more
     nodes = {heading.node for heading in groups} - {""}
     # The alarm about an absent node is left out if a group's heading already names that node.
     faults = [fault for fault in _cluster_faults(facts) if fault.subject.outage.node not in nodes]
@@ -99,7 +101,8 @@ def summary_title(facts: MessageFacts, *, brief: bool) -> str:
 
 def _summarize_group(facts: MessageFacts, heading: GroupHeading, jobs: Sequence[SubjectFacts], *, brief: bool) -> str:
     """Return the part of the subject line about one group of jobs."""
-    first, number = jobs[0], pluralize(len(jobs), "job")
+    first = jobs[0]
+    number = pluralize(len(jobs), "job")
     names = ", ".join(job.subject.name for job in jobs[:_MAX_JOBS_IN_TITLE])
     if len(jobs) > _MAX_JOBS_IN_TITLE:
         names += " …"
@@ -129,7 +132,8 @@ def _format_heading(heading: GroupHeading) -> str:
 
 def summary_sections(facts: MessageFacts) -> Iterator[MessageSection]:
     """Yield the lists of jobs and the cluster faults, most important first, and then the details of some jobs."""
-    groups, more = _group_jobs(facts), facts.notification.more
+    groups = _group_jobs(facts)
+    more = facts.notification.more
     jobs = [job for group in groups.values() for job in group]
     described = _select_detailed_jobs(facts, jobs)
     linked = [job for job in jobs if job.can_be_acknowledged and job not in described][:MAX_LINKED_JOBS]
@@ -180,10 +184,12 @@ def _group_section(
 
 def _format_job_line(facts: MessageFacts, heading: GroupHeading, job: SubjectFacts) -> str:
     """Return a job's line in a list: its headline, who has acknowledged it, which jobs it blocks, and its owner."""
-    description, name = write_headline(facts, job), job.subject.name + (" (urgent)" if job.is_urgent else "")
+    description = write_headline(facts, job)
+    name = job.subject.name + (" (urgent)" if job.is_urgent else "")
     reason = to_single_line(description.reason, _MAX_REASON_CHARS)
     if heading.node:
-        description, reason = describe_problem(job, facts.now), ""
+        description = describe_problem(job, facts.now)
+        reason = ""
         name = f"{job_time_formatter(job.job, facts.now)(job.subject.outage.since)}: {name}"
     owner_text = format_owner(job.job) if job.job is not None and job.is_broken else ""
     remarks = explain_occasion(facts, job), describe_blocked_jobs(job), owner_text and f"owner: {owner_text}"

@@ -57,7 +57,8 @@ def write_message(facts: MessageFacts) -> AlertMessage:
 
 
 def write_title(facts: MessageFacts) -> str:
-    only, marks = facts.only_subject, _title_prefix(facts)
+    only = facts.only_subject
+    marks = _title_prefix(facts)
     if only is None:
         full = marks + summary_title(facts, brief=False)
         return full if len(full) <= MAX_SUBJECT_CHARS else marks + summary_title(facts, brief=True)
@@ -148,7 +149,8 @@ def _suppression_notes(facts: MessageFacts) -> Iterator[str]:
 
 def build_payload(id: str, facts: MessageFacts, message: AlertMessage) -> dict[str, Any]:
     """Return the notification as JSON data. Times are RFC 3339 in UTC, or None."""
-    notification, only = facts.notification, facts.only_subject
+    notification = facts.notification
+    only = facts.only_subject
     return {
         "id": id,
         "event": _event_name(facts),
@@ -176,7 +178,9 @@ def _event_name(facts: MessageFacts) -> str:
 
 
 def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
-    subject, outage, definition = job.subject, job.subject.outage, job.job
+    subject = job.subject
+    outage = job.subject.outage
+    definition = job.job
     return {
         "name": subject.name,
         "displayname": "" if definition is None else definition.displayname,

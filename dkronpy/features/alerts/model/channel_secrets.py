@@ -28,7 +28,8 @@ ChannelSecrets = dict[str, Any]
 
 def split_secrets(channel: Channel) -> tuple[Channel, ChannelSecrets]:
     """Return a channel without its secrets, and the secrets. A secret URL is replaced by its public part."""
-    public, secrets = channel, ChannelSecrets()
+    public = channel
+    secrets = ChannelSecrets()
     for input in CHANNEL_KINDS[channel.kind].inputs:
         if input.secret and (secret := attrgetter(input.path)(channel)):
             secrets[input.path] = secret
@@ -90,7 +91,8 @@ def _is_omitted(data: Mapping[str, Any], notifier: str, kind: str, field: str = 
 
 def _nested_object(data: Mapping[str, Any], kind: str) -> dict[str, Any] | None:
     """Return the request's field `kind` with its short form expanded, or None if the result is not an object."""
-    given, record = data.get(kind), field_record_type(kind)
+    given = data.get(kind)
+    record = field_record_type(kind)
     value = (given or {}) if record is None else record.expand_shorthand(given)
     return cast("dict[str, Any]", value) if isinstance(value, dict) else None
 

@@ -28,7 +28,8 @@ _NotificationTimes = dict[tuple[str, str, TimeNs, TimeNs], TimeNs]
 
 def evaluate_alarms(alerts: AlertState, batch: NotificationBatch) -> list[TimeNs]:
     """Add new and ended alarms and daily reminders to the batch. Return the times at which to evaluate them again."""
-    scheduler, pending = alerts.scheduler, alerts.pending
+    scheduler = alerts.scheduler
+    pending = alerts.pending
     reported: _NotificationTimes = {
         (notification.channel, subject.name, subject.outage.since, subject.outage.ended): notification.made
         for notification in (alerts.outbox.notifications.values() if pending.alarms else ())
@@ -77,7 +78,9 @@ def _notify_open_alarm(
     reported: _NotificationTimes,
 ) -> Iterator[TimeNs]:
     """Notify the channels that have had no message about the alarm for a day. Yield when to evaluate it again."""
-    pending, now, outage = alerts.pending, alerts.scheduler.now, subject.outage
+    pending = alerts.pending
+    now = alerts.scheduler.now
+    outage = subject.outage
     for channel in channels:
         notified_at = reported.get((channel, subject.name, outage.since, 0), 0)
         if (silence := pending.find_silence(subject, channel, now)) is not None:

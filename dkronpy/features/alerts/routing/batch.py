@@ -27,7 +27,9 @@ MAX_EVALUATIONS_PER_STEP: Final = 500
 
 def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
     """Record delivery results, start or continue a batch, and write as many changes as fit into the step."""
-    scheduler, pending, outbox = alerts.scheduler, alerts.pending, alerts.outbox
+    scheduler = alerts.scheduler
+    pending = alerts.pending
+    outbox = alerts.outbox
     while outbox.deliveries:
         delivery = outbox.deliveries.popleft()
         outbox.record_delivery(delivery, now)
@@ -57,7 +59,8 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
 
 def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name: str) -> None:
     scheduler = alerts.scheduler
-    pending, job = alerts.pending, scheduler.known_job(name)
+    pending = alerts.pending
+    job = scheduler.known_job(name)
     evaluation = JobEvaluation(alerts, batch, job or Job(name))
     evaluation.run()
     if evaluation.state != scheduler.state(name):
@@ -82,7 +85,8 @@ def _end_silence(alerts: AlertState, id: str) -> None:
 
 
 def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> None:
-    pending, now = alerts.pending, alerts.scheduler.now
+    pending = alerts.pending
+    now = alerts.scheduler.now
     times = evaluate_alarms(alerts, batch)
     for silence in pending.silences.values():
         times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
@@ -95,7 +99,9 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> None:
 
 def _write_batch(alerts: AlertState, step: Step) -> None:
     """Write the notifications. After the last one, complete the batch and delete the ended alarms and silences."""
-    scheduler, pending, outbox = alerts.scheduler, alerts.pending, alerts.outbox
+    scheduler = alerts.scheduler
+    pending = alerts.pending
+    outbox = alerts.outbox
     while outbox.unwritten and step.has_room(1):
         id = next(iter(outbox.unwritten))
         del outbox.unwritten[id]

@@ -64,7 +64,8 @@ class JobEvaluation:
         else:
             self._evaluate_outage(outage)
         trend = self._notify_trend(known.trend)
-        new, stored_log = NotificationLog(tuple(self._log.values()), trend), self.state.told
+        new = NotificationLog(tuple(self._log.values()), trend)
+        stored_log = self.state.told
         # An unchanged log is also written if it was never stored, or was stored by a batch that did not complete.
         is_stale = len(new.heard) > 0 if stored_log is None else stored_log.round > self._pending.last_batch_id
         if new != known or is_stale:
@@ -82,7 +83,9 @@ class JobEvaluation:
 
     def _load_log(self) -> NotificationLog:
         """Return the notification log. Releases up to 0.2.0 store none, but always notify all recipients."""
-        stored_log, outage, notified = self.state.told, self.state.outage, self._pending.last_batch_id
+        stored_log = self.state.told
+        outage = self.state.outage
+        notified = self._pending.last_batch_id
         if stored_log is not None:
             return stored_log.log_at(notified)
         if outage is None or outage.due > notified or (outage.ended and outage.recovery_due <= notified):
@@ -250,7 +253,8 @@ class JobEvaluation:
 
     def _needs_reminder(self, entry: NotifiedRecipient, outage: Outage) -> bool:
         """Return whether a reminder is due, and the job has failed again or its overdue run is still unfinished."""
-        name, scheduler = self._job.name, self._scheduler
+        name = self._job.name
+        scheduler = self._scheduler
         if (due := self._next_reminder(entry)) is None or not self._has_reached(due):
             return False
         self.watched = True
@@ -304,7 +308,8 @@ class JobEvaluation:
         self, receiver: RecipientKey, subject: NotificationSubject, occasion: NotificationReason, *, about: TimeNs = 0
     ) -> None:
         """Notify a receiver of an open outage and log that. If the job only subscribes to recoveries, only log it."""
-        old, now = self._log.get(receiver), self._batch.began
+        old = self._log.get(receiver)
+        now = self._batch.began
         if self._is_subscribed(subject.outage):
             anew = old is not None and about not in (0, old.about)
             silenced_by = "" if old is None else old.by
@@ -345,7 +350,8 @@ class JobEvaluation:
     def _is_entry_valid(self, receiver: RecipientKey) -> bool:
         """Return whether a receiver's log entry is still valid. It is not if the channel was deleted. Nor is it if the
         message was given up and the channel was edited afterwards, because the edit may have repaired the channel."""
-        channel, last = receiver[0], self._batch.last_messages.get(self._job.name, {}).get(receiver)
+        channel = receiver[0]
+        last = self._batch.last_messages.get(self._job.name, {}).get(receiver)
         given_up = last[0].ended if last is not None and last[0].error and self.state.is_broken_or_flapping else 0
         repaired = 0 < given_up <= self._outbox.channel_edit_times.get(channel, 0)
         return channel == OWNER_CHANNEL or (channel in self._outbox.channels and not repaired)

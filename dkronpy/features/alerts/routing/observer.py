@@ -31,7 +31,8 @@ class AlertObserver(PlanObserver):
         self.alerts = alerts
 
     def on_adopted(self, state: JobState, name: str, job: Job | None) -> JobState:
-        scheduler, pending = self.alerts.scheduler, self.alerts.pending
+        scheduler = self.alerts.scheduler
+        pending = self.alerts.pending
         # A job that no longer runs has no outage. But on a standby cluster (`hold.active`), all jobs look disabled.
         if not scheduler.hold.active and (job is None or job.disabled or job.shadow):
             state = replace(state, outage=None, flapping=None, overlaps=0)
@@ -100,7 +101,8 @@ class AlertObserver(PlanObserver):
         plan_notifications(self.alerts, step, now)
 
     def wake_at(self, now: TimeNs) -> TimeNs | None:
-        pending, outbox = self.alerts.pending, self.alerts.outbox
+        pending = self.alerts.pending
+        outbox = self.alerts.outbox
         return now if outbox.deliveries or outbox.unwritten or pending.is_busy else pending.next_batch_time
 
 

@@ -69,7 +69,9 @@ def record_problem(
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
-    pending, old, now = alerts.pending, state.outage, scheduler.now
+    pending = alerts.pending
+    old = state.outage
+    now = scheduler.now
     if not is_covered(old, OutageKind.MISSED):
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
     # An empty name stands for the nodes that are left out.
@@ -77,7 +79,8 @@ def record_problem(
     new = Outage(problem, since, pending.due_time(now), group, group, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW_OUTAGE_KINDS)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
-        outage, state = mark_relapse(alerts, job, old, new), replace(state, told=state.told or StagedNotificationLog())
+        outage = mark_relapse(alerts, job, old, new)
+        state = replace(state, told=state.told or StagedNotificationLog())
     else:
         count = 0 if group == old.last else count
         outage = _merge_outage(old, replace(new, count=count))
@@ -96,7 +99,8 @@ def record_problem(
 
 def _merge_outage(old: Outage, new: Outage) -> Outage:
     """Merge a new problem into an open outage. The result gets the new `due` if users must be notified again."""
-    count, by_hand = old.count + new.count, old.by_hand and new.by_hand
+    count = old.count + new.count
+    by_hand = old.by_hand and new.by_hand
     overdue = old.overdue or new.overdue
     if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
         return replace(
@@ -185,7 +189,9 @@ def _is_worse(outage: Outage, problem: OutageKind, node: str) -> bool:
 
 def record_success(alerts: AlertState, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
     """Return the job's state after a run that succeeded."""
-    old, pending, now = state.outage, alerts.pending, alerts.scheduler.now
+    old = state.outage
+    pending = alerts.pending
+    now = alerts.scheduler.now
     if (flapping := state.flapping) is not None:
         has_expired = (
             not flapping.is_active and now > flapping.failed + FLAPPING_WINDOW_NS and job not in pending.open_jobs
@@ -362,7 +368,8 @@ def describe_anomaly(job: Job, before: JobState, result: Execution) -> str:
         return ""
     if not result.output_size and before.outputs >= DURATION_SAMPLE_SIZE:
         return f"it wrote no output, unlike the {before.outputs} runs before it"
-    usual, took = usual_duration(before), result.finished - result.started
+    usual = usual_duration(before)
+    took = result.finished - result.started
     if usual is not None and usual >= _MIN_USUAL_DURATION_NS and 0 <= took * _SHORT_RUN_DIVISOR < usual:
         return f"it took {format_whole_seconds(took)}; usually it takes {format_whole_seconds(usual)}"
     return ""

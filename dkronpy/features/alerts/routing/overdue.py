@@ -78,7 +78,8 @@ def _is_recorded(
 ) -> bool:
     """Return whether the job's outage already covers the problem. If the job or a dependent may count failures in a
     row, the outage must also be marked as overdue, because a run that hangs or waits never adds to that count."""
-    job, outage = scheduler.known_job(name), scheduler.state(name).outage
+    job = scheduler.known_job(name)
+    outage = scheduler.state(name).outage
     if job is None or outage is None or (outage.by_hand and not by_hand) or not is_covered(outage, problem, node):
         return False
     return outage.overdue or (job.notify.min_failures == 1 and name not in scheduler.dependents)

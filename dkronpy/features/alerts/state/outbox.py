@@ -80,7 +80,8 @@ class Outbox:
             self.channels.pop(name, None)
             self.give_up_deleted(now)
             return
-        self.channels[name], self.channel_edit_times[name] = channel, now
+        self.channels[name] = channel
+        self.channel_edit_times[name] = now
         for id, notification in self._waiting((name, ""), now):
             if notification.attempts or notification.digest:
                 quiet_end = quiet_until(channel.quiet, now) if notification.digest else 0
@@ -154,7 +155,8 @@ class Outbox:
         """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
         recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
-        quiet_end, recent = quiet_until(channel.quiet, now), self._recent_by_owner(receiver, team, now)
+        quiet_end = quiet_until(channel.quiet, now)
+        recent = self._recent_by_owner(receiver, team, now)
         by_time: dict[TimeNs, list[NotificationSubject]] = {}
         grouped = self._grouping_deadlines(receiver, team, now)
         limited: set[TimeNs] = set()
@@ -223,7 +225,8 @@ class Outbox:
             listed = tuple(sorted(listed, key=lambda subject: (subject.outage.concerns_job, _severity_key(subject))))
         pages = [listed[start : start + MAX_SUBJECTS] for start in range(0, len(listed), MAX_SUBJECTS)]
         if not self.channel(notification.channel).keeps_incidents:
-            notification, pages = replace(notification, more=notification.more + len(listed) - len(pages[0])), pages[:1]
+            notification = replace(notification, more=notification.more + len(listed) - len(pages[0]))
+            pages = pages[:1]
         for page in pages:
             reminder = all(not subject.occasion.is_first and not subject.ended for subject in page)
             self._put(id or self._new_id(notification.made), replace(notification, subjects=page, reminder=reminder))
@@ -236,7 +239,8 @@ class Outbox:
     def prune(self, now: TimeNs) -> None:
         """Delete expired notifications that were sent or given up. If too many remain, delete the oldest notifications
         of the team that has the most."""
-        counts, newer_count = Counter[str](), dict[str, int]()
+        counts = Counter[str]()
+        newer_count = dict[str, int]()
         for id, notification in reversed(self.notifications.items()):
             if notification.ended:
                 newer_count[id] = counts[notification.team]
@@ -249,7 +253,9 @@ class Outbox:
 
     def record_delivery(self, delivery: DeliveryResult, now: TimeNs) -> None:
         """Record the result of an attempt, and schedule a retry if it failed."""
-        id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
+        id = delivery.id
+        at = delivery.at
+        old = self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
         new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)

@@ -25,7 +25,8 @@ LONG_OUTAGE_NS: Final = 3 * HOUR
 
 def update_flapping(flapping: Flapping | None, outage: Outage, now: TimeNs) -> Flapping | None:
     """Return the job's series of short outages, updated with its newest outage. None means that there is no series."""
-    count, kind = outage.count, flapping_problem(outage)
+    count = outage.count
+    kind = flapping_problem(outage)
     if flapping is not None and flapping.ended and outage.since < flapping.failed + FLAPPING_WINDOW_NS:
         return flapping  # users may not have been notified yet that the flapping has ended
     is_flapping = flapping is not None and flapping.is_active
@@ -34,7 +35,8 @@ def update_flapping(flapping: Flapping | None, outage: Outage, now: TimeNs) -> F
     if flapping is not None and flapping.newest == outage.since:
         return replace(flapping, failed=outage.noticed, streak=count)
     if flapping is not None and flapping.problem is kind and outage.since < flapping.failed + FLAPPING_WINDOW_NS:
-        longest, outages = max(flapping.longest, flapping.streak), flapping.outages + 1
+        longest = max(flapping.longest, flapping.streak)
+        outages = flapping.outages + 1
         return replace(
             flapping, outages=outages, longest=longest, newest=outage.since, failed=outage.noticed, streak=count
         )
@@ -93,7 +95,8 @@ def update_daily_durations(durations: DurationHistory | None, took: DurationNs, 
 
 def _find_trend(days: Sequence[tuple[int, int]], now: TimeNs) -> DurationTrend | None:
     took = [seconds * SECOND for _, seconds in days]
-    first, last = median_low(took[:3]), median_low(took[-3:])
+    first = median_low(took[:3])
+    last = median_low(took[-3:])
     pairs = list(combinations(took, 2))
     rising = sum(later > earlier for earlier, later in pairs) >= _MIN_RISING_SHARE * len(pairs)
     if not rising or last < max(first * _MIN_GROWTH_FACTOR, first + MINUTE) or took[-1] <= took[0]:

@@ -77,7 +77,8 @@ class PendingAlerts:
             self._start_batch_by(now + min(self.batch_delay, _FIRST_BATCH_DELAY_NS))
 
     def _is_open(self, state: JobState) -> bool:
-        outage, log = state.outage, state.told
+        outage = state.outage
+        log = state.told
         return (
             state.is_broken_or_flapping
             or (outage is not None and self.is_pending(outage))
@@ -174,10 +175,12 @@ class PendingAlerts:
         """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
         outage = subject.outage
         if outage.concerns_job:
-            job, nodes = subject.name, outage.where
+            job = subject.name
+            nodes = outage.where
         else:
             node = node_of_alarm(subject.name)
-            job, nodes = "", (node,) if node else ()
+            job = ""
+            nodes = (node,) if node else ()
         return find_active_silence(self._silence_index.candidates(subject.name).values(), job, nodes, channel, now)
 
     def is_silenced(self, notification: Notification, now: TimeNs) -> bool:

@@ -19,7 +19,8 @@ for this long before its next recovery is reported."""
 
 def meets_threshold(job: Job, outage: Outage, now: TimeNs) -> bool:
     """Return whether an outage has reached the duration or number of failures in the job's `notify.after`."""
-    notify, problems = job.notify, {outage.problem, outage.newest}
+    notify = job.notify
+    problems = {outage.problem, outage.newest}
     # The number of failures is ignored for problems that the next run won't fix: a run that hangs or waits, or a run
     # that can't start although no node is away.
     cannot_start = OutageKind.MISSED in problems and not (outage.node or outage.blocked_by or job.is_external)

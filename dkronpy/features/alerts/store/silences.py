@@ -94,7 +94,8 @@ class SilenceWriter(Writer):
 
     def current(self) -> dict[str, Silence]:
         """Return the silences that are not over by id, the oldest first."""
-        now, stored = self._now(), self._mirror.table(SILENCES)
+        now = self._now()
+        stored = self._mirror.table(SILENCES)
         ids = sorted(stored, key=lambda id: (stored[id].value.since, id))
         return {id: stored[id].value for id in ids if not is_over(stored[id].value, now)}
 
@@ -146,11 +147,13 @@ class SilenceWriter(Writer):
     async def _add(self, make: Callable[[TimeNs], Silence], by: str) -> tuple[str, Silence]:
         """Store the silence that `make` returns for the current time. The commit checks and rewrites the key `lineage`,
         so it conflicts with a concurrent deletion of the job and with a concurrent acknowledgement."""
-        keys, mirror = self._keys, self._mirror
+        keys = self._keys
+        mirror = self._mirror
         while True:
             guards = [await self._guard_dependencies()]
             silence = make(self._now())
-            job, id = silence.job, secrets.token_hex(4)
+            job = silence.job
+            id = secrets.token_hex(4)
             of_job = silences_of(mirror, job) if job else {}
             replaced = [other for other, old in of_job.items() if old.taken and silence.taken]
             if self._count_team_silences(silence) - len(replaced) >= MAX_TEAM_SILENCES:
@@ -267,7 +270,9 @@ def rebuild_silences(events: Iterable[AuditEvent]) -> dict[str, Silence]:
     reader = TypeAdapter(SilenceSpec)
     for event in events:
         values = {one.field: one.new or one.old for one in event.changes}
-        id, by, taken = values.pop("id", ""), values.pop("by", ""), event.action == AuditAction.ACKNOWLEDGED
+        id = values.pop("id", "")
+        by = values.pop("by", "")
+        taken = event.action == AuditAction.ACKNOWLEDGED
         ended = acknowledgements.get(event.name, "") if taken else id
         if (old := silences.get(ended)) is not None:
             silences[ended] = replace(old, until=min(old.until or event.at, event.at))

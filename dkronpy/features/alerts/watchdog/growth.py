@@ -73,7 +73,8 @@ class GrowthWatcher:
 
     async def record(self, clock: float) -> None:
         """Update the stored record if there are new single-node jobs. `clock` is monotonic."""
-        record, alone = self._stored_record, is_single_node(self.nodes())
+        record = self._stored_record
+        alone = is_single_node(self.nodes())
         if not (alone and self.is_leader()):
             self._alone_since = None
         elif self._alone_since is None:
@@ -91,7 +92,8 @@ class GrowthWatcher:
 
     def find_faults(self) -> dict[str, Fault]:
         """Return a fault, keyed by its alarm's name, if single-node jobs now run more than once."""
-        record, nodes = self._stored_record, self.nodes()
+        record = self._stored_record
+        nodes = self.nodes()
         if record is None or record.alone <= record.accepted or is_single_node(nodes):
             return {}
         if self._undecided is None:

@@ -62,7 +62,8 @@ class OverdueFireDetector:
         while len(self.overdue) < MAX_OVERDUE_JOBS and time.perf_counter() - begun < CHECK_BUDGET_SECONDS:
             name = next(self._jobs, None)
             if name is None:
-                self._after, self._pass_start = max(self._after, self._pass_start - MAX_DECISION_DELAY_NS), now
+                self._after = max(self._after, self._pass_start - MAX_DECISION_DELAY_NS)
+                self._pass_start = now
                 self._jobs = iter([*self._mirror.jobs])
                 self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
@@ -80,7 +81,8 @@ class OverdueFireDetector:
 
     def _first_due_fire(self, definition: Versioned[Job], until: TimeNs) -> TimeNs | None:
         """Return the job's first fire of this pass that is due by `until`, if there is one."""
-        job, after = definition.value, max(self._after, definition.value.since)
+        job = definition.value
+        after = max(self._after, definition.value.since)
         if after >= until or (schedule := readable_schedule(job)) is None:
             return None
         fire = next_fire(job, schedule, after)

@@ -116,7 +116,8 @@ class StandstillReporter:
             return
         self._working_since = None
         if not self._since:
-            self._since, self._waiting_since = self.now(), clock
+            self._since = self.now()
+            self._waiting_since = clock
         if not (self._already_notified or self._sent_to):  # the recovery repeats the reason that was sent
             self._reason = standstill.fault.title
         lasted = clock - self._waiting_since
@@ -140,7 +141,8 @@ class StandstillReporter:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self.mirror.table(CHANNELS).items()}
         remaining = set(cluster_recipients(channels, urgent=True)) - self._sent_to - self._rejected_by
-        now, fault = self.now(), standstill.fault
+        now = self.now()
+        fault = standstill.fault
         outage = Outage(OutageKind.FAULT, self._since, now, detail=fault.text, title=fault.title)
         subject = NotificationSubject(STANDSTILL_ALARM, outage, urgent=True)
         await asyncio.gather(*(self._deliver(Notification(channel, now, (subject,))) for channel in sorted(remaining)))

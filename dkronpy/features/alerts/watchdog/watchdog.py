@@ -109,7 +109,8 @@ class Watchdog:
 
     def is_scheduling(self) -> bool:
         """Return whether this server leads, can commit, and starts runs on time. A standby cluster never does."""
-        lead, mirror = self._host.metrics.leader_view, self._host.mirror
+        lead = self._host.metrics.leader_view
+        mirror = self._host.mirror
         works = self._host.is_leader() and mirror.fault is None and self._reconciler.write_error is None
         return (
             works
@@ -122,7 +123,8 @@ class Watchdog:
 
     async def _check_fires(self) -> None:
         host = self._host
-        cursor, epoch = host.mirror.cursor, host.mirror.epoch
+        cursor = host.mirror.cursor
+        epoch = host.mirror.epoch
         if cursor is not None and cursor.value.commit != self._commit:
             self._commit, self._last_commit_seen = cursor.value.commit, time.monotonic()
         number = 0 if epoch is None else epoch.value.epoch
@@ -185,14 +187,16 @@ class Watchdog:
         }
 
     def _undecided_fires(self) -> dict[str, Fault]:
-        leader, overdue = self._host.leader(), self._overdue_fires()
+        leader = self._host.leader()
+        overdue = self._overdue_fires()
         if leader is None or not overdue or self._is_leader_idle():
             return {}
         return {"fires": overdue_fires_fault(leader, overdue)}
 
     def _find_standstill(self) -> SchedulingStandstill | None:
         """Return why nobody can commit a notification, or None if the leader can."""
-        host, leader = self._host, self._host.leader()
+        host = self._host
+        leader = self._host.leader()
         if leader is None or host.mirror.fault is not None:
             clock = [f"on {self._name}, {fault}" for fault in host.faults().get("clock", ())]
             return SchedulingStandstill(no_leader_fault(host.mirror.fault or "no server leads", *clock))
@@ -219,7 +223,8 @@ class Watchdog:
 
     def _node_faults(self) -> dict[str, Fault]:
         """Return the current faults of all nodes, by the name of their alarm."""
-        mirror, now = self._host.mirror, self._host.now()
+        mirror = self._host.mirror
+        now = self._host.now()
         reported = {node: faults for node, faults in self._poller.faults().items() if faults}
         for node, faults in (*clock_faults(self._host.clock_offsets()).items(), *self._failed_starts(reported).items()):
             reported[node] = {**reported.get(node, {}), **faults}
@@ -230,8 +235,10 @@ class Watchdog:
 
     def _failed_starts(self, reported: Mapping[str, Faults]) -> dict[str, Faults]:
         """Return a fault for each undrained node that fails all starts. Forget failures whose cause was repaired."""
-        host, now = self._host, self._host.now()
-        lead, in_service = host.metrics.leader_view, self._live_nodes(servers=False) - host.mirror.drains.keys()
+        host = self._host
+        now = self._host.now()
+        lead = host.metrics.leader_view
+        in_service = self._live_nodes(servers=False) - host.mirror.drains.keys()
         impaired = {
             node for node, faults in reported.items() if not faults.keys().isdisjoint(START_FAILURE_CHECK.causes)
         }
@@ -246,7 +253,8 @@ class Watchdog:
         """Return the alarms that this server must not end: their node has not responded yet, or is a server of an old
         release that ends its own alarms."""
         poller = self._poller
-        unpolled, without_response = poller.unpolled_nodes(), poller.nodes_without_response()
+        unpolled = poller.unpolled_nodes()
+        without_response = poller.nodes_without_response()
         unsure: set[str] = set()
         for name, alarm in open_alarms(self._host.mirror).items():
             kind, _, node = name.partition("/")

@@ -73,7 +73,9 @@ class EventEncoder(ContextUser):
 
     def variant_for(self, change: RecordChange, visibility: Visibility) -> EventVariant | None:
         """Return how a change looks to a reader, or None if the reader may not see it."""
-        name, old, new = change.name, change.old, change.new
+        name = change.name
+        old = change.old
+        new = change.new
         match change.kind:
             case "jobs":
                 old, new = (job if job is not None and visibility.sees_version(job) else None for job in (old, new))
@@ -104,7 +106,8 @@ class EventEncoder(ContextUser):
 
     def body(self, change: RecordChange, variant: EventVariant) -> bytes | None:
         """Return the JSON of the event; None if the change is not sent."""
-        what, new = variant.change, change.new
+        what = variant.change
+        new = change.new
         match change.kind:
             case "jobs" if what == "deleted":
                 return encode({"change": what, "name": change.name, "job": None})

@@ -116,7 +116,8 @@ class LastDayCounter:
         return slot if slot.number == number else MinuteTally(number)
 
     async def _load_history(self) -> None:
-        deleted_until, ring = dict(self._deleted_jobs.until), self._ring
+        deleted_until = dict(self._deleted_jobs.until)
+        ring = self._ring
         executions = await self._read_executions(self._reset_at)
         if ring is not self._ring:  # The visible jobs changed during the read, which reset the counts.
             return await self._load_history()
@@ -207,7 +208,8 @@ class LastDayCounter:
     def _minute_at(self, time: TimeNs) -> MinuteTally | None:
         """Return the minute that includes this time; None if the time is too old, or in the future because of a wrong
         clock."""
-        number, last = time // MINUTE, self._now() // MINUTE
+        number = time // MINUTE
+        last = self._now() // MINUTE
         if not last - _RING_MINUTES < number <= last + 1:
             return None
         if self._ring[number % _RING_MINUTES].number != number:

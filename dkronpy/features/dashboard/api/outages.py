@@ -98,8 +98,11 @@ class OutageLister:
         self, order: SortKey, visibility: Visibility, most: int, until: TimeNs = NEVER
     ) -> tuple[int, list[OutageSchema]]:
         """Return the number of visible outages that began up to `until`, and the first `most` of them in this order."""
-        blocked, silences, jobs = await self._blocked_jobs(), self._active.get(), visibility.jobs
-        now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
+        blocked = await self._blocked_jobs()
+        silences = self._active.get()
+        jobs = visibility.jobs
+        now = self._context.services.now()
+        stored_silences = dict(self._mirror.table(SILENCES))
         broken: list[_BrokenJob] = []
         async for name in cooperatively(list(visibility.outages)):
             state = state_of(self._mirror, name)
@@ -132,7 +135,8 @@ class OutageLister:
         """Return, for each broken job, the jobs that can't run because of it."""
         if self._blocked is not None:
             return self._blocked
-        mirror, changes = self._mirror, self._generation
+        mirror = self._mirror
+        changes = self._generation
         blocked = defaultdict[str, list[str]](list)
         dependents = {name for names in mirror.dependents.values() for name in names}
         async for name in cooperatively(dependents, _JOBS_PER_TURN):

@@ -234,7 +234,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     async def build(self, visibility: Visibility, *, whole: bool = False) -> OverviewSchema:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
         incomplete unless `whole` is set. Raises HistoryError."""
-        last_day, next_fires = self._last_days.get(visibility), self._next_fires.get(visibility)
+        last_day = self._last_days.get(visibility)
+        next_fires = self._next_fires.get(visibility)
         reading = last_day.start_loading()
         finding = next_fires.refresh(self._now())
         checking = self._history_check.check()
@@ -249,7 +250,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         _, outages = await self._outages.list_first(latest_first, visibility, SHOWN_OUTAGES)
         complete = reading.done() and next_fires.is_ready
         now = self._now()
-        cluster, mirror = self._cluster, self._mirror
+        cluster = self._cluster
+        mirror = self._mirror
         settings = self._settings()
         scope = AlertScope(self._context, visibility)
         members = scope.members
@@ -300,7 +302,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
 
     def _dependency_warnings(self, visibility: Visibility) -> list[str]:
         """Return warnings about the visible jobs that rely on something that is missing."""
-        provisions, users = self._context.provisions, self._mirror.references
+        provisions = self._context.provisions
+        users = self._mirror.references
         missing = filter(self._context.scope_of(visibility).sees_reference, filter(provisions.describe_missing, users))
         if visibility.unlimited:
             return provisions.warnings({reference: users[reference] for reference in missing})
@@ -311,7 +314,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
 
     def _count_jobs(self, visibility: Visibility) -> JobCountsSchema:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
-        jobs, states = visibility.jobs, self._mirror.states
+        jobs = visibility.jobs
+        states = self._mirror.states
         failed = (name for name, entry in states.items() if entry.value.status in failing)
         return JobCountsSchema(
             total=len(jobs),

@@ -219,12 +219,14 @@ class PeriodFailures(ContextUser):
         newest, _ = await self._context.executions.page(later, limit=1)
         if not newest:
             return None
-        start, length = run.group + 1, MINUTE
+        start = run.group + 1
+        length = MINUTE
         while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
             step = replace(later, since=start, until=start + length - 1)
             if runs := (await self._context.executions.page(step, limit=_PAGE_SUCCESSES))[0]:
                 return runs[-1].finished
-            start, length = start + length, length * 8
+            start = start + length
+            length = length * 8
         return newest[0].finished
 
 

@@ -83,7 +83,8 @@ class PeriodCounter(ContextUser):
 
     async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsSchema, bool]:
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
-        last_day, jobs = self._last_days.get(visibility), visibility.names
+        last_day = self._last_days.get(visibility)
+        jobs = visibility.names
         await asyncio.shield(last_day.start_loading())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {
@@ -97,7 +98,8 @@ class PeriodCounter(ContextUser):
             success, delay = last_day.count_due(bucket.since, bucket.until)
             columns["success"][index] = max(columns["success"][index], success)
             late.append(delay)
-        first, complete = period.since - period.since % step, True
+        first = period.since - period.since % step
+        complete = True
         if period.since < (oldest := last_day.oldest()):
             older = Period(period.since, min(period.until, oldest - 1)).query(_RAN_STATES, jobs)
             executions, complete = await self._context.executions.newest(older, _MAX_READ_EXECUTIONS)

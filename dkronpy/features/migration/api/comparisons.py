@@ -140,7 +140,8 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         roots = {job.name: self._find_roots(job) for job in jobs}
         all_roots = {root.name: root for some in roots.values() for root in some}
         records = await self._comparisons.read_records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
-        now, assessments = self._now(), dict.fromkeys(all_roots, NO_COUNTERPART)
+        now = self._now()
+        assessments = dict.fromkeys(all_roots, NO_COUNTERPART)
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:
                 assessments[name] = assess(job, migration, records.get(name), agreed_for, now)

@@ -165,7 +165,8 @@ class CutoverRoutes(ContextResource, tag="jobs"):
         return self._describe(job.name)
 
     def _describe(self, name: str) -> MoveSchema:
-        job, migration = self._context.require_job(name).value, get_migration(self._mirror, name)
+        job = self._context.require_job(name).value
+        migration = get_migration(self._mirror, name)
         if migration is None:
             raise HttpError(409, f"job {name!r} no longer has an old scheduler")
         return describe_migration(job, migration)

@@ -118,10 +118,12 @@ def assess(
     if mismatch is None and not problem:
         mismatch = _compare_machines(job, migration, record, current, len(stand_ins))
     if mismatch is not None:
-        status, summary = ComparisonStatus.DIFFERS, describe_mismatch(mismatch)
+        status = ComparisonStatus.DIFFERS
+        summary = describe_mismatch(mismatch)
         notes += [problem] if problem else []
     elif problem:
-        status, summary = ComparisonStatus.UNWATCHED, problem
+        status = ComparisonStatus.UNWATCHED
+        summary = problem
     elif not fired:
         status = ComparisonStatus.WAITING
         summary = f"No fire on both sides {'since the job was edited' if edited else 'yet'}."
@@ -129,7 +131,8 @@ def assess(
         status = ComparisonStatus.WAITING
         summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."
     else:
-        status, summary = ComparisonStatus.GREEN, f"Has agreed for {_format_span(agreed)}."
+        status = ComparisonStatus.GREEN
+        summary = f"Has agreed for {_format_span(agreed)}."
     counts = sum_counts(machines.values(), migration.cut)
     return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
 

@@ -45,7 +45,8 @@ class CauseFinder:
 
     def explain_unmatched_fire(self, at: TimeNs) -> Mismatch:
         """Explain a fire that the old scheduler did not run."""
-        old, zone_offset = self._old_schedule, self._zone_offset(at)
+        old = self._old_schedule
+        zone_offset = self._zone_offset(at)
         # If the old schedule has this fire in its own zone, the zones are not to blame.
         due = self._is_due(old, at)
         if zone_offset and not due and not self._fires_here(at - zone_offset):
@@ -66,7 +67,8 @@ class CauseFinder:
 
     def explain_unmatched_run(self, at: TimeNs) -> Mismatch:
         """Explain an old run that has no fire here."""
-        job, zone_offset = self.rules.job, self._zone_offset(at)
+        job = self.rules.job
+        zone_offset = self._zone_offset(at)
         if job.disabled or not (job.starts_at or 0) <= at <= (job.expires_at or at):
             cause = MismatchCause.DISABLED_HERE
         elif self.rules.migration.cut and not job.shadow and job.handover is None:
@@ -89,7 +91,8 @@ class CauseFinder:
 
     def explain_pair(self, fire: Mismatch, run: Mismatch) -> Mismatch | None:
         """Return a single mismatch if the unmatched run is the unmatched fire at an earlier or later time, or None."""
-        offset, rules = run.at - fire.at, self.rules
+        offset = run.at - fire.at
+        rules = self.rules
         kind = MismatchKind.LATER if offset > 0 else MismatchKind.EARLIER
         if fire.cause is MismatchCause.TIME_ZONE or run.cause is MismatchCause.TIME_ZONE:
             zone_offset = fire.offset or run.offset
@@ -145,7 +148,8 @@ class CauseFinder:
 
     def _clock_changes(self, at: TimeNs) -> bool:
         """Whether a side's clock skips or repeats the time around `at`."""
-        before, after = (at - HOUR - self.rules.max_start_delay) // SECOND, (at + HOUR) // SECOND
+        before = (at - HOUR - self.rules.max_start_delay) // SECOND
+        after = (at + HOUR) // SECOND
         zones = [timezone for timezone in (self._own_zone, self._old_zone) if timezone is not None]
         return any(timezone.to_local(after) - timezone.to_local(before) != after - before for timezone in zones)
 

@@ -122,7 +122,8 @@ class FireMatcher:
 
     def _role(self, own_fire: OwnFire) -> tuple[FireRole, str]:
         """Return the role of a fire on this machine, and for `IDLE` the reason why it did not run."""
-        rules, machine = self._rules, self._machine
+        rules = self._rules
+        machine = self._machine
         if not own_fire.recorded:
             return FireRole.UNRECORDED, ""
         if rules.job.handover is not None and self._node in rules.job.handover.elsewhere:
@@ -142,7 +143,8 @@ class FireMatcher:
         return FireRole.SHADOW if own_fire.shadow else FireRole.BESIDE, ""
 
     def _add_run(self, old: OldRun) -> None:
-        machine, run = self._machine, OldStart(old.started, old.node if not self._node else "", old.finished or 0)
+        machine = self._machine
+        run = OldStart(old.started, old.node if not self._node else "", old.finished or 0)
         latest_fire = (old.fire or old.started) + _ROUNDING_ERROR_NS
         candidates = [fire for fire in machine.fires if fire.at <= latest_fire and run.node not in fire.seen]
         fire = max(candidates, key=_match_priority, default=None)
@@ -172,7 +174,8 @@ class FireMatcher:
 
     def _count_match(self, fire: OpenFire, run: OldStart) -> None:
         """Count a fire that the old scheduler has run."""
-        rules, machine = self._rules, self._machine
+        rules = self._rules
+        machine = self._machine
         if fire.role is FireRole.UNRECORDED:
             return
         if fire.role is FireRole.TAKEN:
@@ -199,7 +202,8 @@ class FireMatcher:
 
     def _expire(self, time: TimeNs) -> None:
         """Close the fires and runs whose deadline for a match has passed at `time`, earliest deadline first."""
-        machine, rules = self._machine, self._rules
+        machine = self._machine
+        rules = self._rules
         while machine.fires or machine.runs:
             fire_due = machine.fires[0].at + rules.max_late if machine.fires else time + 1
             run_due = machine.runs[0].started + rules.max_early if machine.runs else time + 1
@@ -217,7 +221,8 @@ class FireMatcher:
 
     def _close(self, fire: OpenFire) -> None:
         """Count a fire for which no more runs can come."""
-        rules, machine = self._rules, self._machine
+        rules = self._rules
+        machine = self._machine
         if fire.seen:
             self._compare_nodes(fire)
         elif fire.role is FireRole.UNRECORDED or fire.at - rules.max_early < machine.start:
@@ -245,7 +250,8 @@ class FireMatcher:
         """Compare the machines of a fire. If they have no name in common, the sides may just call them differently."""
         if fire.role not in (FireRole.SHADOW, FireRole.BESIDE) or not fire.nodes:
             return
-        here, there = set(fire.nodes), set(fire.seen)
+        here = set(fire.nodes)
+        there = set(fire.seen)
         if len(here) == len(there) and (self._rules.picks_random_nodes or here == there or here.isdisjoint(there)):
             return
         if len(there) >= len(here):

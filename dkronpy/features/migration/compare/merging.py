@@ -69,7 +69,8 @@ def merge_observation(
         timing = timing_checksum(rules.job)
         if record.revision and timing != record.timing:
             record.edited = rules.job.since
-        record.revision, record.timing = rules.job.since, timing
+        record.revision = rules.job.since
+        record.timing = timing
     last_with_nodes = next((fire for fire in reversed(fires) if fire.nodes and start < fire.at <= until), None)
     if last_with_nodes is not None and last_with_nodes.at > record.nodes_at:
         record.nodes, record.nodes_at = last_with_nodes.nodes[:MAX_MACHINES], last_with_nodes.at

@@ -72,7 +72,8 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
         if not own[awaited.fire]:
             continue
         own_run = next((run for run in own[awaited.fire] if run.node == awaited.node), own[awaited.fire][0])
-        here, there = _digest(own_run), machine.last_results if old is None else [_digest(old)]
+        here = _digest(own_run)
+        there = machine.last_results if old is None else [_digest(old)]
         machine.tally.results += 1
         if not any(_has_same_outcome(here, digest) for digest in there):
             detail = f"{_describe_outcome(here)} here, {_describe_outcome(there[-1])} there"

@@ -103,7 +103,8 @@ class CutoverCoordinator:
 
     async def _prepare_check(self, job: Job, migration: Migration) -> tuple[_Batch, MigratingJob] | None:
         """Return the request that checks whether the cutover can begin; None if the cutover ends or must wait."""
-        mirror, members = self._mirror, self._members()
+        mirror = self._mirror
+        members = self._members()
         nodes = nodes_to_ask(job, migration.counterpart, members)
         paused = mirror.pause is not None and mirror.pause.value.is_active
         usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
@@ -176,7 +177,8 @@ class CutoverCoordinator:
 
     async def _apply_results(self, subject: MigratingJob, results: dict[str, CutoverResult]) -> bool:
         """Take the step that the nodes' results allow. Return False if the request must be repeated."""
-        job, combined = subject.job, cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
+        job = subject.job
+        combined = cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
         if combined.refused:
             log.warning("can't switch the job: %s", combined.refused, extra={"job": job.name})
             return await _try_write(self._migrations.cancel_cutover(job, combined.refused))

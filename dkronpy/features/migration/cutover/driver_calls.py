@@ -40,7 +40,8 @@ def handle_request(request: DriverRequest) -> DriverResponse:
 
 def _call_driver(scheduler: OldScheduler, request: DriverRequest) -> DriverResponse:
     """Return one driver's response. If the driver fails, only its own jobs are affected."""
-    subjects, active = request.subjects, request.errand in (DriverOperation.CHECK_RESUME, DriverOperation.RESUME)
+    subjects = request.subjects
+    active = request.errand in (DriverOperation.CHECK_RESUME, DriverOperation.RESUME)
     try:
         driver = load_driver(scheduler)
         if request.errand is DriverOperation.OBSERVE:
@@ -60,7 +61,8 @@ def _call_driver(scheduler: OldScheduler, request: DriverRequest) -> DriverRespo
 def _fit_into_response(observations: Sequence[Observation]) -> tuple[Observation, ...]:
     """Shorten the periods of the largest observations, so that all fit into `MAX_RESPONSE_BYTES`."""
     sizes = {each.job: len(msgspec.json.encode(each.runs)) for each in observations}
-    free_bytes, shares = MAX_RESPONSE_BYTES, dict[str, int]()
+    free_bytes = MAX_RESPONSE_BYTES
+    shares = dict[str, int]()
     for job in sorted(sizes, key=sizes.__getitem__):
         shares[job] = min(sizes[job], free_bytes // (len(sizes) - len(shares)))
         free_bytes -= shares[job]

@@ -67,7 +67,8 @@ class DriverClient:
         )
 
     async def _send_in_parts(self, request: DriverRequest) -> DriverResponse:
-        data, subjects = msgspec.json.encode(request), request.subjects
+        data = msgspec.json.encode(request)
+        subjects = request.subjects
         if len(data) > MAX_REQUEST_BYTES and (half := len(subjects) // 2):
             first = await self._send_in_parts(replace(request, subjects=subjects[:half]))
             second = await self._send_in_parts(replace(request, subjects=subjects[half:]))

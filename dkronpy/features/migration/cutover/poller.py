@@ -82,7 +82,8 @@ class OldSchedulerPoller:
 
     async def run(self) -> None:
         """Poll until cancelled."""
-        unsubscribe, result = self.mirror.subscribe(self._on_change, MIGRATIONS), self._next_result
+        unsubscribe = self.mirror.subscribe(self._on_change, MIGRATIONS)
+        result = self._next_result
         try:
             async with asyncio.TaskGroup() as group:
                 while True:
@@ -129,7 +130,8 @@ class OldSchedulerPoller:
 
     async def _jobs_by_node(self) -> dict[str, list[MigratingJob]]:
         """Return the jobs to ask each node about. Record a problem for each job that has no node to ask."""
-        now, by_node = self.now(), dict[str, list[MigratingJob]]()
+        now = self.now()
+        by_node = dict[str, list[MigratingJob]]()
         if self.mirror.table(MIGRATIONS) and not self._has_loaded:
             await self.comparisons.read_records()
             self._has_loaded = True
@@ -140,7 +142,8 @@ class OldSchedulerPoller:
         ]
         if not watched:
             return by_node
-        since, members = await self.comparisons.read_observation_starts(), self.members()
+        since = await self.comparisons.read_observation_starts()
+        members = self.members()
         for job, migration in watched:
             subject = MigratingJob(job, migration.counterpart, since.get(job.name, migration.since))
             nodes = nodes_to_ask(job, migration.counterpart, members)

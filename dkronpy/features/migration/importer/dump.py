@@ -78,7 +78,8 @@ def dump_from_documents(jobs: object, executions: object = None) -> DkronDump:
         if "name" in document and "jobs" not in document:
             jobs = [document]
         else:
-            jobs, executions = document.get("jobs"), executions or document.get("executions")
+            jobs = document.get("jobs")
+            executions = executions or document.get("executions")
     if not isinstance(jobs, list):
         raise DumpError("jobs: must be a list of jobs, as in the answer of GET /v1/jobs, or an object with such a list")
     return DkronDump(

@@ -45,7 +45,9 @@ class SourceMachine(NamedTuple):
         """Follow the links in a local path as the source machine would, without leaving the copy. Raises OSError."""
         if not self.is_copy:
             return path
-        resolved, rest, links = self.root, [*Path(os.path.abspath(path)).relative_to(self.root).parts], 0
+        resolved = self.root
+        rest = [*Path(os.path.abspath(path)).relative_to(self.root).parts]
+        links = 0
         while rest:
             part = rest.pop(0)
             if part == "..":
@@ -55,7 +57,8 @@ class SourceMachine(NamedTuple):
             elif (links := links + 1) > _MAX_SYMLINKS:
                 raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(path))
             elif (target := (resolved / part).readlink()).is_absolute():
-                resolved, rest = self.root, [*self.to_local_path(target).relative_to(self.root).parts, *rest]
+                resolved = self.root
+                rest = [*self.to_local_path(target).relative_to(self.root).parts, *rest]
             else:
                 rest = [*target.parts, *rest]
         return DEV_NULL if resolved == self.to_local_path(DEV_NULL) else resolved

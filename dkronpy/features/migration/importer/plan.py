@@ -135,7 +135,8 @@ def execute_import(client: Client, job_plans: Sequence[ImportPlan], progress: Ca
     for plan in job_plans:
         if plan.needs_counterpart:
             _set_counterpart(client, plan)
-    done, total = 0, sum(len(plan.executions) for plan in job_plans)
+    done = 0
+    total = sum(len(plan.executions) for plan in job_plans)
     for plan in job_plans:
         for batch in batch_executions(plan.executions):
             client.add_executions(plan.job.name, batch)

@@ -37,7 +37,8 @@ class ShadowAssigner:
         if job.problem:
             return job
         document = {**job.document, **self._shadow_fields(job)}
-        counterpart, changes = None, job.changes
+        counterpart = None
+        changes = job.changes
         if self._shadow and document.get("shadow"):
             if job.counterpart is None:
                 changes = (*changes, _UNWATCHED_CHANGE)

@@ -126,7 +126,8 @@ class ComparisonStore(Writer):
         """Update and store the records. Return False if another server has changed a record or a migration."""
         changed: list[_RecordUpdate] = []
         for name, observations in by_job.items():
-            migration, old = get_migration(self._mirror, name), self._cached_record(name)
+            migration = get_migration(self._mirror, name)
+            old = self._cached_record(name)
             if migration is None or (job := self._mirror.jobs[name].value).parents:
                 continue
             key = self._keys.of(COMPARISONS)(name)
@@ -142,7 +143,8 @@ class ComparisonStore(Writer):
                 changed.append(_RecordUpdate(name, record, guards, Put(key, encode(record))))
         while changed:
             count = _count_fitting([len(each.put.value) for each in changed])
-            batch, changed = changed[:count], changed[count:]
+            batch = changed[:count]
+            changed = changed[count:]
             try:
                 revision = await self._commit([g for each in batch for g in each.guards], [each.put for each in batch])
             except CommitTooLargeError as error:
@@ -155,7 +157,8 @@ class ComparisonStore(Writer):
 
     def _cached_record(self, name: str) -> ComparisonRecord | None:
         """Return the job's cached record, unless it belongs to an earlier migration."""
-        cached, migration = self._cache.get(name), get_migration(self._mirror, name)
+        cached = self._cache.get(name)
+        migration = get_migration(self._mirror, name)
         return None if cached is None or migration is None or cached.value.since != migration.since else cached.value
 
     def _decode_entry(self, entry: StoreEntry) -> tuple[str, Versioned[ComparisonRecord]]:
@@ -214,11 +217,13 @@ class ComparisonStore(Writer):
 
     def _decided_until(self, job: Job, migration: Migration) -> TimeNs:
         """Return the time up to which all of the job's fires are decided and stored, and none still waits."""
-        cursor, state = self._mirror.cursor, self._mirror.states.get(job.name)
+        cursor = self._mirror.cursor
+        state = self._mirror.states.get(job.name)
         in_cutover = job.awaits_cutover or migration.switch is not None
         if cursor is None or state is None or state.value.adopted != job.since or in_cutover:
             return 0
-        behind, now = max(cursor.value.decided_until(job.name), state.value.decided, job.since), self._now()
+        behind = max(cursor.value.decided_until(job.name), state.value.decided, job.since)
+        now = self._now()
         owed = [after for after, _ in find_undecided_ranges(job.name, cursor.value, state.value, ())]
         undecided = next(MatchRules(job, migration).fire_times(min([behind, *owed]), now), now + 1)
         in_store = (stored.value for stored in self._mirror.executions.get(job.name, {}).values())
@@ -230,7 +235,8 @@ class ComparisonStore(Writer):
         # An execution enters the history before it leaves the store. Reading the store first therefore misses none.
         in_store = [stored.value for stored in self._mirror.executions.get(name, {}).values()]
         await self._history.catch_up()
-        query, cursor = ExecutionQuery(job=name, since=after + 1, until=until + _MAX_GROUP_OFFSET_NS), None
+        query = ExecutionQuery(job=name, since=after + 1, until=until + _MAX_GROUP_OFFSET_NS)
+        cursor = None
         executions = {execution.key: execution for execution in in_store}
         while True:
             page = await self._history.query(query, limit=_EXECUTIONS_PER_PAGE, cursor=cursor)
@@ -280,7 +286,8 @@ def _split_into_rounds(observations: Sequence[Observation]) -> list[list[Observa
 
 def _count_fitting(sizes: Sequence[int]) -> int:
     """Return how many records of these sizes fit into a commit with two guards each; at least one."""
-    count, room = 1, MAX_COMMIT_BYTES // 2 - sizes[0]
+    count = 1
+    room = MAX_COMMIT_BYTES // 2 - sizes[0]
     while count < min(len(sizes), MAX_BATCH_OPERATIONS // 3) and (room := room - sizes[count]) > 0:
         count += 1
     return count

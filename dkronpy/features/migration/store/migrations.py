@@ -34,7 +34,8 @@ _Update = tuple[Sequence[Job], Migration]
 
 def get_migration(mirror: Mirror, name: str) -> Migration | None:
     """Return the job's migration, or None."""
-    job, migration = mirror.jobs.get(name), mirror.table(MIGRATIONS).get(name)
+    job = mirror.jobs.get(name)
+    migration = mirror.table(MIGRATIONS).get(name)
     # Earlier releases leave the record behind when they delete a job. It must not apply to a new job of that name.
     return None if job is None or migration is None or migration.value.since < job.value.created else migration.value
 
@@ -80,7 +81,8 @@ class MigrationWriter(Writer):
         """Set the job's counterpart, or remove it. A different counterpart restarts the comparison. Raises JobError."""
 
         def make(_: Migration | None) -> Migration | None:
-            job, old = self._job(name), get_migration(self._mirror, name)
+            job = self._job(name)
+            old = get_migration(self._mirror, name)
             if old is not None and old.counterpart == counterpart:
                 return old
             if old is not None and old.switch is not None:
@@ -197,9 +199,11 @@ class MigrationWriter(Writer):
 
     async def _change(self, name: str, change: Callable[[Job, Migration], _Update], by: str = "") -> None:
         """Commit the update that `change` returns. `by` defaults to the user who requested the cutover."""
-        keys, mirror = self._keys, self._mirror
+        keys = self._keys
+        mirror = self._mirror
         while True:
-            job, migration = self._job(name), get_migration(mirror, name)
+            job = self._job(name)
+            migration = get_migration(mirror, name)
             if migration is None:
                 raise WrongSchedulerError(
                     "", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow"

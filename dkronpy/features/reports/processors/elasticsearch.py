@@ -29,7 +29,9 @@ async def store_document(options: ElasticsearchProcessorConfig, result: Processo
     """Store the document, and return a note that replaces the output. Raises DeliveryError and HistoryError."""
     execution = result.execution
     config = await read_config_entry("elasticsearch", options.config, ElasticsearchConfig) if options.config else None
-    urls, index, login = options.urls, options.index, None
+    urls = options.urls
+    index = options.index
+    login = None
     if config is not None:
         date = TemplateTime(execution.finished or execution.group).format(config.index_date_format)
         try:

@@ -30,7 +30,8 @@ _EVENT_TIME_EXT_TYPE: Final = 0
 
 async def send_to_fluent(result: ProcessorInput) -> str:
     """Send the output, and return a note that replaces it in the run history. Raises DeliveryError."""
-    host, port = os.environ.get("FLUENTBIT_HOST", ""), os.environ.get("FLUENTBIT_PORT", "") or str(DEFAULT_PORT)
+    host = os.environ.get("FLUENTBIT_HOST", "")
+    port = os.environ.get("FLUENTBIT_PORT", "") or str(DEFAULT_PORT)
     if not host or not port.isdecimal():
         raise DeliveryError("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
     where = f"Fluentd at {join_host_port(host, port)}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"

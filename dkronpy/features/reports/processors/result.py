@@ -154,14 +154,16 @@ class ProcessorInput:
 
     async def output(self) -> AsyncGenerator[bytes]:
         """Yield the output from its beginning. Where bytes are missing, a line says how many. Raises HistoryError."""
-        position, size = 0, 1
+        position = 0
+        size = 1
         while position < size:
             chunk = await self.long_outputs.read(self.execution.key, position, READ_CHUNK_BYTES)
             if chunk.start > position:
                 yield _gap_note(chunk.start - position)
             if chunk.data:
                 yield chunk.data
-            position, size = chunk.start + len(chunk.data), chunk.size
+            position = chunk.start + len(chunk.data)
+            size = chunk.size
         if position < self.execution.output_size:
             yield _gap_note(self.execution.output_size - position)
 
@@ -196,7 +198,8 @@ _MESSAGE_TAIL_BYTES = 8192
 
 async def write_execution_message(result: ProcessorInput) -> AlertMessage:
     """Return a message with the last lines of the output. Raises HistoryError."""
-    job, execution = result.job, result.execution
+    job = result.job
+    execution = result.execution
     outputs = await result.history.read_tails([execution.key], tail=_MESSAGE_TAIL_BYTES)
     format_time = job_time_formatter(job, execution.finished or execution.group)
     reason = "" if execution.success else explain_failure(execution)
@@ -234,7 +237,8 @@ async def read_config_entry(processor: str, name: str, kind: type[T]) -> T:
 
 
 def _read_entry(processor: str, name: str, kind: type[T]) -> T:
-    file, directories = f"dkron-processor-{processor}", config_directories(os.environ)
+    file = f"dkron-processor-{processor}"
+    directories = config_directories(os.environ)
     paths = (directory / f"{file}{suffix}" for directory in directories for suffix in CONFIG_SUFFIXES)
     path = next((path for path in paths if path.is_file()), None)
     if path is None:

@@ -76,7 +76,8 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
 
     def _fleet_without(self, absent: Member) -> NodeAvailability:
         """Return the nodes for a forecast in which this node, whatever its real state, goes out of service for good."""
-        name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
+        name = absent.name
+        node = absent.with_status(MemberStatus.ALIVE)
         members = [node, *(member for member in self._cluster.members() if member.name != name)]
         return NodeAvailability(
             members, self._mirror.drains.keys() - {name}, [NodeAbsence(frozenset({name}), 0, END_OF_SCHEDULES_NS)]

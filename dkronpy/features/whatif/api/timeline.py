@@ -178,7 +178,8 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         after = dataclasses.replace(before, jobs={**before.jobs, job.name: job})
         track = Track(TrackKind.JOB, job.name, jobs={job.name: True})
         forecast = await self._row_turns.run(after.forecast([track], axis.start, axis.end, axis.cell))
-        current, proposed = old.to_document(), job.to_document()
+        current = old.to_document()
+        proposed = job.to_document()
         shape = TimelinePreviewSchema(
             changes={
                 field: proposed[field] for field in ("schedule", "schedules") if proposed[field] != current[field]

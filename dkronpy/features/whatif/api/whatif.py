@@ -80,7 +80,8 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
 
     def _relevant_members(self, request: web.Request) -> Sequence[Member]:
         """Return the nodes that the caller may see, and the hidden nodes on which the caller's stored jobs run."""
-        members, seen = self._cluster.members(), self._context.scope(request).members
+        members = self._cluster.members()
+        seen = self._context.scope(request).members
         if len(seen) == len(members):
             return members
         jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
@@ -97,7 +98,8 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
     async def _build_scenarios(self, request: web.Request, spec: WhatIfRequest) -> tuple[Scenario, Scenario]:
         """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises
         SpecError."""
-        context, visibility = self._context, self._context.visibility(request)
+        context = self._context
+        visibility = self._context.visibility(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
         before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)

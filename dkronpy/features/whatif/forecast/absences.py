@@ -111,7 +111,8 @@ def shortage_effects(
     """Return what the shortages do to a job's scheduled runs before `end`."""
     effects = EffectSummary()
     for start, back, effect in shortages:
-        first, last = series.count_before(min(start, end)), series.count_before(min(back, end))
+        first = series.count_before(min(start, end))
+        last = series.count_before(min(back, end))
         waiting = 0
         if effect is Effect.NO_NODE and back < END_OF_SCHEDULES_NS:
             # The last runs of the shortage can wait until the node is back.

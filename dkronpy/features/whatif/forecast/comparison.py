@@ -98,7 +98,9 @@ class ScenarioComparison:
     def __init__(
         self, before: Scenario, after: Scenario, availability: NodeAvailability, start: TimeNs, end: TimeNs
     ) -> None:
-        self._before, self._after, self._availability = before, after, availability
+        self._before = before
+        self._after = after
+        self._availability = availability
         self._start = start
         self.end = end
         self._series_cache: dict[Hashable, FireSeries] = {}
@@ -109,7 +111,8 @@ class ScenarioComparison:
         """Return the jobs whose scheduled runs change, sorted by name."""
         candidates: dict[str, tuple[NodeShortage, ...]] = {}
         for name in sorted(self._before.jobs.keys() | self._after.jobs.keys()):
-            old, new = self._before.jobs.get(name), self._after.jobs.get(name)
+            old = self._before.jobs.get(name)
+            new = self._after.jobs.get(name)
             shortages = self._shortages(name)
             if (
                 shortages
@@ -184,7 +187,8 @@ class ScenarioComparison:
         self, count: int, has_time_left: Callable[[], bool]
     ) -> IncrementalWork[tuple[TimeNs, list[BusyMinute], list[BusyMinute]]]:
         """Return up to when the runs of all jobs were counted, and the busiest minutes before and after the change."""
-        before, after = Counter[FireSeries | None](), Counter[FireSeries | None]()
+        before = Counter[FireSeries | None]()
+        after = Counter[FireSeries | None]()
         for name in self._before.jobs.keys() | self._after.jobs.keys():
             old, new = self._pairs.get(name) or (self._get_series(self._after, name),) * 2
             before[old] += 1
@@ -197,11 +201,13 @@ class ScenarioComparison:
         minutes = (end - 1) // MINUTE + 1 - first
         loads = [0] * minutes, [0] * minutes
         for series in all_series:
-            old_jobs, new_jobs = before[series], after[series]
+            old_jobs = before[series]
+            new_jobs = after[series]
             for index, fire in enumerate(series.first_fires):
                 if fire >= end:
                     break
-                minute, runs = fire // MINUTE - first, series.count(index)
+                minute = fire // MINUTE - first
+                runs = series.count(index)
                 loads[0][minute] += runs * old_jobs
                 loads[1][minute] += runs * new_jobs
                 yield
@@ -216,7 +222,8 @@ class ScenarioComparison:
         return end, tops[0], tops[1]
 
     def _shortages(self, name: str) -> tuple[NodeShortage, ...]:
-        old, new = self._before.jobs.get(name), self._after.jobs.get(name)
+        old = self._before.jobs.get(name)
+        new = self._after.jobs.get(name)
         if new is None or (old is new and not self._availability.absences):
             return ()
         return self._availability.shortages(old, new)

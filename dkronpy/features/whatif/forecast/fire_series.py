@@ -196,12 +196,15 @@ def _match_minutes(
 ) -> Iterator[tuple[int | None, int | None]]:
     """Yield the indexes of each pair of matching old and new minutes, with None for a missing partner. Times are
     rounded down to `unit`. Nothing moves unless the schedule itself has changed."""
-    olds, news = old.first_fires, new.first_fires
-    last_old, last_new = bisect_left(olds, end) - 1, bisect_left(news, end) - 1
+    olds = old.first_fires
+    news = new.first_fires
+    last_old = bisect_left(olds, end) - 1
+    last_new = bisect_left(news, end) - 1
     may_move = old.schedule_key != new.schedule_key
     old_index = new_index = 0
     while old_index <= last_old and new_index <= last_new:
-        old_time, new_time = olds[old_index] // unit, news[new_index] // unit
+        old_time = olds[old_index] // unit
+        new_time = news[new_index] // unit
         # The earlier fire has no partner if either fire has a nearer match. In a tie, runs move to a later time.
         if old_time < new_time and (
             not may_move
@@ -219,6 +222,7 @@ def _match_minutes(
             new_index += 1
         else:
             yield old_index, new_index
-            old_index, new_index = old_index + 1, new_index + 1
+            old_index = old_index + 1
+            new_index = new_index + 1
     yield from ((index, None) for index in range(old_index, last_old + 1))
     yield from ((None, index) for index in range(new_index, last_new + 1))

@@ -38,7 +38,8 @@ def lay_out_bars(intervals: Iterable[RunInterval], cell: DurationNs) -> Incremen
     for interval in intervals:
         lane = next((lane for lane, time in enumerate(lane_ends) if time <= interval.start), MAX_LANES - 1)
         lane_ends[lane] = max(lane_ends[lane], interval.end)
-        key, cell_index = (lane, interval.state), interval.start // cell
+        key = (lane, interval.state)
+        cell_index = interval.start // cell
         is_short = interval.end - interval.start <= cell
         bar = overflow.get(interval.state) if lane == MAX_LANES - 1 else None
         if bar is None or bar.end <= interval.start:

@@ -19,7 +19,9 @@ def reschedule(job: Job, fire: TimeNs, to: TimeNs) -> Job:
         raise ScheduleError("the job has no fire at that time: choose one of its next fires", "fire")
     # A job's `spread` shifts all its fires, but the text of its schedule has the unshifted times.
     spread = schedule.shift if job.spread and isinstance(schedule, ShiftedSchedule) else 0
-    fire, to, name = fire - spread, to - spread, job.hash_id or job.name
+    fire = fire - spread
+    to = to - spread
+    name = job.hash_id or job.name
 
     def rewrite(text: str, timezone: str) -> str:
         if not text or parse(text, timezone, job=name, hash=job.hash).next(fire - 1) != fire:

@@ -148,7 +148,9 @@ class TimelineBuilder:
         for name in weights:
             advance(self._future_intervals(self.jobs[name], start, end, unit))
             yield
-        forecast, spent, total = FireForecast({}, {}), Counter[str](), 0
+        forecast = FireForecast({}, {})
+        spent = Counter[str]()
+        total = 0
         while heap:
             time, name, cost, interval, steps = heapq.heappop(heap)
             if total >= MAX_FORECAST_STEPS or spent[name] >= MAX_FORECAST_STEPS_PER_JOB:
@@ -189,7 +191,8 @@ class TimelineBuilder:
                 interval = self._to_interval(run)
                 if (other := attempts.get(key := (run.job, run.group, run.attempt))) is not None:
                     worst = min(interval, other, key=lambda each: _STATES_WORST_FIRST.index(each.state))
-                    start, end = min(interval.start, other.start), max(interval.end, other.end)
+                    start = min(interval.start, other.start)
+                    end = max(interval.end, other.end)
                     interval = msgspec.structs.replace(worst, start=start, end=end)
                 attempts[key] = interval
             yield

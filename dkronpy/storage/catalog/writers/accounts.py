@@ -166,7 +166,8 @@ class TokenWriter(NamedRecords[TokenRecord]):
             ]
             guards = [guard_unchanged(key, existing), *role_guards]
             operations: list[Operation] = [Put(key, encode(record))]
-            detail, values = ", ".join(record.roles), self._audit_values(name, record)
+            detail = ", ".join(record.roles)
+            values = self._audit_values(name, record)
             operations.append(self._audit(by, AuditAction.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
             for old in self._find_prunable(now, name):
                 guards.append(guard_unchanged(self._keys.token(old), self._mirror.tokens[old]))

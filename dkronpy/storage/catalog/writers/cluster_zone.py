@@ -42,7 +42,8 @@ class ClusterZoneWriter(Writer):
         await self._update(self._keys.zone, None, make, lambda old, _: self._audit_change(old, name, by))
 
     def _audit_change(self, old: ClusterZone | None, name: str, by: str) -> Put:
-        before, after = {"timezone": None if old is None else old.name}, {"timezone": name}
+        before = {"timezone": None if old is None else old.name}
+        after = {"timezone": name}
         return self._audit(
             by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after
         )

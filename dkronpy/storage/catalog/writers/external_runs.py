@@ -83,7 +83,8 @@ class ExternalRunWriter(Writer):
                         self.require_external_job(name), new.local or new.started or now
                     )
                     new = msgspec.structs.replace(new, missed=missed)
-            key, report_key = (name, new.group, 1, new.host), self._keys.host_report(name, id)
+            key = (name, new.group, 1, new.host)
+            report_key = self._keys.host_report(name, id)
             # Output that arrived before the first report was stored under a preliminary key without a host name.
             preliminary_key = None if existing is None or existing.value.host else (name, new.group, 1, "")
             if preliminary_key is not None:
@@ -114,7 +115,8 @@ class ExternalRunWriter(Writer):
                 job = self.require_external_job(name)
                 stored = await self._find_in_history(name, id)
                 if stored is None:
-                    now, report_key = self._now(), self._keys.host_report(name, id)
+                    now = self._now()
+                    report_key = self._keys.host_report(name, id)
                     report = HostReport(self._allocate_group(job, id, now), max(now, job.created))
                     await self._commit([guard_unchanged(report_key, None)], [Put(report_key, encode(report))])
                     continue
@@ -303,14 +305,16 @@ class PingWriter(Writer):
             ping = make(self._now())
             id = f"ping-{run}" if run else ping_key.value.last
             last = self._mirror.host_reports.get((name, id))
-            guards, operations = [guard_unchanged(self._keys.ping(name), ping_key)], list[Operation]()
+            guards = [guard_unchanged(self._keys.ping(name), ping_key)]
+            operations = list[Operation]()
             if not run and (ping.start or ping.end) and ping.begins_new_run(None if last is None else last.value):
                 if last is not None and last.value.finished is None:
                     error = "the next run started before this one had reported its end"
                     guards.append(guard_unchanged(self._keys.host_report(name, id), last))
                     lost = msgspec.structs.replace(last.value, lost=error)
                     operations.append(Put(self._keys.host_report(name, id), encode(lost)))
-                id, last = f"ping-{secrets.token_hex(8)}", None
+                id = f"ping-{secrets.token_hex(8)}"
+                last = None
                 operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(ping_key.value, last=id))))
             report = ping.apply_to(None if last is None else last.value)
             if report is None:

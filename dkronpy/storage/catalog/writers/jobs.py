@@ -175,11 +175,14 @@ class JobRecordWriter(Writer):
 
     def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         if restored or old is None:
-            action, detail = AuditAction.RESTORED if restored else AuditAction.CREATED, ""
+            action = AuditAction.RESTORED if restored else AuditAction.CREATED
+            detail = ""
         elif (fields := changed_fields(old, new)) == ("disabled",):
-            action, detail = AuditAction.DISABLED if new.disabled else AuditAction.ENABLED, ""
+            action = AuditAction.DISABLED if new.disabled else AuditAction.ENABLED
+            detail = ""
         else:
-            action, detail = AuditAction.CHANGED, ", ".join(fields)
+            action = AuditAction.CHANGED
+            detail = ", ".join(fields)
         return self._audit(by, action, ObjectKind.JOB, new.name, detail=detail, version=new.since)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:

@@ -285,7 +285,8 @@ class LinkWriter(Writer):
         Raises LinkNotFoundError, LinkExpiredError, and what `LeaderRequestWriter.trigger` raises."""
         while True:
             id, stored = self._validate_token(job, token, check_owner)
-            link, key = stored.value, self._keys.link(job, id)
+            link = stored.value
+            key = self._keys.link(job, id)
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
             group = await self._requests.trigger(
                 job,
@@ -299,7 +300,8 @@ class LinkWriter(Writer):
 
     def _validate_token(self, job: str, token: str, check_owner: OwnerAccessCheck) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
-        link, secret = self.list_for_job(job).get(id), self._mirror.link_secret
+        link = self.list_for_job(job).get(id)
+        secret = self._mirror.link_secret
         if link is None or secret is None or not has_valid_signature(secret.value, job, id, link.value, signed):
             raise LinkNotFoundError
         if (fault := link.value.unusable_reason(self._now())) is not None:

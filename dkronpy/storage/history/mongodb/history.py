@@ -75,7 +75,9 @@ class MongoServer:
             load_tls_files(
                 SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES
             )  # pymongo's errors don't name the file
-            outdated, self._client, self._secrets = self._client, _MongoClient(self._dsn, password), secrets
+            outdated = self._client
+            self._client = _MongoClient(self._dsn, password)
+            self._secrets = secrets
             if outdated is not None:
                 await outdated.close()
         database = self._client.database
@@ -86,7 +88,8 @@ class MongoServer:
         return self._password(), [file_version(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
 
     async def close(self) -> None:
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         if client is not None:
             await client.close()
 

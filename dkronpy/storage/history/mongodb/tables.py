@@ -312,7 +312,8 @@ class MongoTables(Tables):
         return documents[0]["ended"] if documents else None
 
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
-        total, newest = 0, None
+        total = 0
+        newest = None
         conditions = {"job": job, "size": {"$gt": 0}}
         async with self._execution.find(conditions, ["grp", "size"]).sort([("grp", -1)]) as cursor:
             async for document in cursor:

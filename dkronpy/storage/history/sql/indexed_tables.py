@@ -105,7 +105,8 @@ class IndexedTables(SqlTables):
         )
         if len(rows) <= number:
             return MIN_INT64
-        above, upto = rows[0][0], rows[-1][0]
+        above = rows[0][0]
+        upto = rows[-1][0]
         left = await self._sql.fetch(
             f"SELECT count(*) FROM ({self._runs_sql()}) AS runs", above=above, upto=upto, limit=RUNS_PER_TRANSACTION
         )

@@ -139,7 +139,8 @@ class SqlAuditLog(AuditLog):
         await self._sql.upsert("act", _AUDIT_COLUMNS, ("id",), rows)
 
     async def list_newest(self, query: AuditQuery, limit: int) -> Sequence[AuditEventWithId]:
-        conditions, parameters = ["id >= :since"], dict[str, Any](since=query.since, limit=limit)
+        conditions = ["id >= :since"]
+        parameters = dict[str, Any](since=query.since, limit=limit)
         if query.before:
             conditions.append("id < :before")
             parameters["before"] = query.before
@@ -313,7 +314,8 @@ def possible_spans(blocks: Sequence[tuple[int, bool]], above: int, until: int) -
     (its last group, whether its runs may match), newest first. Groups newer than all blocks may always match."""
     spans: list[Span] = []
     for (upto, match), (lower, _) in pairwise([(until, True), *blocks, (above, False)]):
-        first, last = max(lower, above) + 1, min(upto, until)
+        first = max(lower, above) + 1
+        last = min(upto, until)
         if not match or first > last:
             continue
         if spans and spans[-1][0] == last + 1:

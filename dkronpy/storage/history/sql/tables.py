@@ -157,7 +157,8 @@ class SqlTables(Tables):
         if _matches_nothing(query):
             return candidates, None
         since, until = group_bounds(query)
-        spans, rest = [(since, until)], None
+        spans = [(since, until)]
+        rest = None
         if after is not None:  # most searches end among the first executions, without the index
             until = min(until, after.group)
             spans, rest = await self.candidate_spans(text, since, until)

@@ -142,7 +142,8 @@ class SqliteDatabase:
             freezer = self._freezer = _connect(self._path)
         except (OSError, sqlite3.Error) as error:
             raise _history_error(self._path, error) from error
-        descriptor, in_use = self._descriptor, threading.Lock()
+        descriptor = self._descriptor
+        in_use = threading.Lock()
 
         def freeze(_: sqlite3.Connection) -> tuple[T, int]:
             with in_use:
@@ -208,7 +209,8 @@ class SqliteDatabase:
             self._readers.get_nowait().close()
         self._requests.put(None)
         self._writer.join()
-        freezer, self._freezer = self._freezer, None
+        freezer = self._freezer
+        self._freezer = None
         if freezer is not None:
             freezer.close()
         if self._descriptor is not None:

@@ -79,7 +79,9 @@ class CommitDraft:
     def insert(self, new: Execution, max_parts: int) -> bool:
         """Add a record that is probably new. If its key exists, the commit will fail. Return False, and add nothing, if
         the record may not fit into a commit with `max_parts` guards and operations."""
-        key, record, index_keys = self._keys.record(new.key), encode_record(new), self._keys.index_keys(new)
+        key = self._keys.record(new.key)
+        record = encode_record(new)
+        index_keys = self._keys.index_keys(new)
         # The record itself needs two parts: a guard and a put.
         parts = len(self.guards) + len(self.operations) + 2 + len(index_keys)
         size = self.size + 2 * key_bytes(key) + len(record) + sum([key_bytes(index_key) for index_key in index_keys])

@@ -44,7 +44,8 @@ if TYPE_CHECKING:
     from dkronpy.storage.history.store.keys import HistoryKeys
     from dkronpy.storage.store.contract import Store
 
-_MIN_PAGE_ENTRIES, _MAX_PAGE_ENTRIES = 50, 1000
+_MIN_PAGE_ENTRIES = 50
+_MAX_PAGE_ENTRIES = 1000
 _UNFILTERED_QUERY = ExecutionQuery()
 _RECORDS_PER_FETCH = 100
 

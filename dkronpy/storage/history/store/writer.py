@@ -160,7 +160,8 @@ class StoreHistoryWriter:
 
     async def flush(self) -> None:
         """Commit the waiting changes."""
-        draft, self._draft = self._draft, CommitDraft(self._keys)
+        draft = self._draft
+        self._draft = CommitDraft(self._keys)
         if not draft.operations:
             return
         totals = self._totals.copy()

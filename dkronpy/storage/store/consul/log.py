@@ -43,7 +43,8 @@ if TYPE_CHECKING:
 
 HEAD_KEY: Final = f"{ROOT_PREFIX}head"
 _SEGMENT_KEY: Final = f"{ROOT_PREFIX}segment"
-_START_KEY, _SEALED_KEY = "start", "sealed"
+_START_KEY = "start"
+_SEALED_KEY = "sealed"
 
 MAX_SEGMENT_ENTRIES: Final = 128
 MAX_SEGMENT_BYTES: Final = 128 * 1024
@@ -97,7 +98,8 @@ class _SegmentContents:
         """Add the entries in `pairs`, the keys of segment `number`, that were not read before. Raises CompactedError or
         StoreUnavailableError."""
         for pair in sorted(pairs, key=lambda pair: pair.modify_index):
-            name, revision = pair.key.removeprefix(_segment_prefix(number)), pair.modify_index
+            name = pair.key.removeprefix(_segment_prefix(number))
+            revision = pair.modify_index
             if name == _START_KEY:
                 self.start = revision
             elif name == _SEALED_KEY:
@@ -233,7 +235,9 @@ class ConsulLog:
         position = max(revision, contents.newest)
         while True:
             if contents.sealed:
-                number, contents, index = number + 1, _SegmentContents(), 0
+                number = number + 1
+                contents = _SegmentContents()
+                index = 0
             else:
                 index = contents.newest
             pairs = await self._wait_for_change(number, index)

@@ -256,7 +256,8 @@ class CommitBatch:
         ):
             return False
         for key in self._parts.keys() & commit.parts.keys():
-            existing, added = self._parts[key], commit.parts[key]
+            existing = self._parts[key]
+            added = commit.parts[key]
             if existing.operation or added.operation or existing.required != added.required:
                 return False
         self.commits.append(commit)

@@ -185,7 +185,8 @@ class DynamoDbClient:
         """Wait for the requests under way, then close the connections."""
         if self._renewal is not None:
             await self._renewal
-        pool, self._pool = self._pool, None
+        pool = self._pool
+        self._pool = None
         if pool is not None:
             await pool.close()
 

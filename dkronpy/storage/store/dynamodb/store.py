@@ -66,7 +66,8 @@ class TableLog:
         """Implement `ChangeLog.follow`."""
         clock = asyncio.get_running_loop().time
         next_transaction = max(transaction_number(revision), 1)
-        delay, due = MIN_POLL_INTERVAL_SECONDS, clock()
+        delay = MIN_POLL_INTERVAL_SECONDS
+        due = clock()
         self._is_following = True
         try:
             while True:

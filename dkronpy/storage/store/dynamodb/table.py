@@ -100,7 +100,8 @@ class DynamoDbTable:
             commits, read = await self._read_log(first, last)
             if read >= first:
                 yield commits, read
-                first, deadline = read + 1, time.monotonic() + self._timeout
+                first = read + 1
+                deadline = time.monotonic() + self._timeout
             elif time.monotonic() < deadline:  # a transaction's items do not appear all at once
                 await asyncio.sleep(_VISIBILITY_POLL_SECONDS)
             else:

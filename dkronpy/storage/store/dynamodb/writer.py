@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS = 0.02, 0.4
+_FIRST_RETRY_SECONDS = 0.02
+_MAX_RETRY_SECONDS = 0.4
 _SUPERSEDED_POLL_SECONDS: Final = 0.05
 """The time between two checks whether a slow transaction was superseded."""
 _MAX_BATCH_CANDIDATES: Final = 256

@@ -74,7 +74,8 @@ class SqliteStore(Store):
         self._opened = await asyncio.to_thread(_start, self._path, asyncio.get_running_loop())
 
     async def close(self) -> None:
-        parts, self._opened = self._opened, None
+        parts = self._opened
+        self._opened = None
         if parts is None:
             return
         try:

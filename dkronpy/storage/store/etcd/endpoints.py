@@ -81,7 +81,8 @@ def parse_etcd_endpoints(access: StoreAccess) -> tuple[list[str], bool]:
 
 def classify_error(error: rpc.AioRpcError) -> CallFailureKind:
     """Return what `error` means for the caller. etcd's texts are more specific than its codes."""
-    code, details = error.code(), error.details() or ""
+    code = error.code()
+    details = error.details() or ""
     if "database space exceeded" in details:
         return CallFailureKind.FULL
     if (

@@ -135,7 +135,8 @@ def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -
 
 def page_arguments(prefix: str, after: str, limit: int) -> Command:
     """Return the keys and arguments of `PAGE_SCRIPT`. The byte 255 ends the range, because UTF-8 never uses it."""
-    start, after_key = prefix.encode(), after.encode()
+    start = prefix.encode()
+    after_key = after.encode()
     first = b"(" + after_key if after_key >= start else b"[" + start
     return [3, ENTRIES_KEY, ORDER_KEY, STATE_KEY, first, b"(" + start + b"\xff", limit]
 

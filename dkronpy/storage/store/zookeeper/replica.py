@@ -199,7 +199,8 @@ class ZooKeeperReplica:
     async def _update_after(self, previous: asyncio.Task[None] | None) -> None:
         if previous is not None:
             await asyncio.wait([previous])
-        self._updating, self._next_update = self._next_update, None
+        self._updating = self._next_update
+        self._next_update = None
         await self.update(linearizable=True)
 
     async def update(self, *, linearizable: bool = False) -> None:

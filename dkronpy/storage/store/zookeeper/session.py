@@ -34,7 +34,8 @@ _kazoo_log = log.getChild("kazoo")
 _kazoo_log.setLevel(logging.ERROR)  # it warns about each failed connection
 
 DEFAULT_PORT: Final = 2181
-_FIRST_RECONNECT_SECONDS, _MAX_RECONNECT_SECONDS = 0.05, 0.5
+_FIRST_RECONNECT_SECONDS = 0.05
+_MAX_RECONNECT_SECONDS = 0.5
 _NODES_PER_READ: Final = 100
 _CONNECTION_ERRORS: Final = (
     exceptions.ConnectionLoss,
@@ -268,7 +269,8 @@ class _SocketHandler(SequentialThreadingHandler):
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # This reason applies until the session is established, which clears all reasons.
         self.reasons[name] = "it does not answer as ZooKeeper does"
-        self._socket, self.endpoint = connected, name
+        self._socket = connected
+        self.endpoint = name
         self.connection_number += 1
         self._on_connection(self.connection_number)
         return connected

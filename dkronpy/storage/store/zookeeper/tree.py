@@ -198,7 +198,8 @@ class KeyIndex:
     def batches_to_trim(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
         to_trim: list[int] = []
-        count, size = len(self._log), self._bytes
+        count = len(self._log)
+        size = self._bytes
         for first, length in self._log:
             if (
                 (count < MAX_LOG_NODES and size < MAX_LOG_BYTES)
@@ -207,7 +208,8 @@ class KeyIndex:
             ):
                 break
             to_trim.append(first)
-            count, size = count - 1, size - length
+            count = count - 1
+            size = size - length
         return to_trim
 
     def oldest_after_trim(self, trimmed: int) -> int:

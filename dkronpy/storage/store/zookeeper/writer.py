@@ -269,7 +269,8 @@ class ZooKeeperWriter:
         self._attempts[draft.nonce] = _SentTransaction(draft.first, included)
         for commit in included:
             commit.open_attempts += 1
-        accepted, sent = tuple(self._waiting), self._loop.time()
+        accepted = tuple(self._waiting)
+        sent = self._loop.time()
         try:
             failed = await self._transact(draft.build_requests(batch, self._acl))
         except RequestLostError:

@@ -86,7 +86,8 @@ class AlertmanagerApi(IncidentApi):
 
 
 def _build_alert(incident: Incident, lifetime: DurationNs, renewed: str = "") -> _Alert:
-    subject, now = incident.subject, incident.facts.now
+    subject = incident.subject
+    now = incident.facts.now
     of_job = subject.outage.concerns_job
     labels = {
         "alertname": {OutageKind.TEST: "DkronTest", OutageKind.FAULT: "DkronFault"}.get(

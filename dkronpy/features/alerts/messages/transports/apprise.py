@@ -35,7 +35,8 @@ _THREADS: Final = DaemonThreadPool("Apprise", 200)
 class AppriseTransport(IncidentTransport):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         # The channel's URL may list several services. A failure of one must not keep the message from the others.
-        url, errors = channel.apprise, list[DeliveryError]()
+        url = channel.apprise
+        errors = list[DeliveryError]()
         for index, service in enumerate(await _in_thread(url, lambda: _parse_services(url))):
             try:
                 await self._deliver(url, service, outgoing._replace(id=f"{outgoing.id}-{index}"))
@@ -131,7 +132,8 @@ class _AppriseText(NamedTuple):
 
 
 def _render_text(service: Any, message: AlertMessage) -> _AppriseText:
-    title, body = defuse_markup(message.title), defuse_markup(body_text(message).strip())
+    title = defuse_markup(message.title)
+    body = defuse_markup(body_text(message).strip())
     if not body:
         return _AppriseText("", truncate(title, service.body_maxlen))
     return _AppriseText(truncate(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)

@@ -19,11 +19,9 @@ class MailTransport(ChannelTransport):
 
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.mail is not None
-        server, sender, to = (
-            choose_mail_server(channel.mail, settings),
-            choose_sender(channel.mail, settings),
-            channel.mail.to,
-        )
+        server = choose_mail_server(channel.mail, settings)
+        sender = choose_sender(channel.mail, settings)
+        to = channel.mail.to
         mail = compose_mail(outgoing.id, outgoing.facts.notification, outgoing.message, sender, to, outgoing.facts.now)
         await self._mailer.send(outgoing.id, mail, server, to, settings)
 

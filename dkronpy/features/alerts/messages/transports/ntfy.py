@@ -22,7 +22,8 @@ _PRIORITIES: Final = {Severity.HIGH: 5, Severity.NORMAL: 3, Severity.LOW: 2}
 class NtfyTransport(ChannelTransport):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         assert channel.ntfy is not None
-        parts, token = urlsplit(channel.ntfy.url), channel.ntfy.token
+        parts = urlsplit(channel.ntfy.url)
+        token = channel.ntfy.token
         root, _, topic = parts.path.rstrip("/").rpartition("/")
         body = shorten_to_fit(outgoing.message, _build_body, lambda body: json_size(body) <= MAX_BODY_BYTES)
         await post(

@@ -109,7 +109,8 @@ class OpsgenieApi(IncidentApi):
         return await self._post(path, {"note": incident.title, **fields})
 
     async def _post(self, path: str, fields: Json) -> bytes:
-        body, authorization = {"source": "dkron", **fields}, f"GenieKey {self.key}"
+        body = {"source": "dkron", **fields}
+        authorization = f"GenieKey {self.key}"
         return await post(self._url(path), body, self.service, authorization=authorization, secrets=[self.key])
 
     def _url(self, path: str) -> str:

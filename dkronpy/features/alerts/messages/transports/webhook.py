@@ -79,7 +79,9 @@ class WebhookTransport(ChannelTransport):
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
         hook = channel.webhook
         assert hook is not None
-        parts, headers, values = urlsplit(hook.url), _build_headers(hook), outgoing.as_json()
+        parts = urlsplit(hook.url)
+        headers = _build_headers(hook)
+        values = outgoing.as_json()
         where = f"the web hook at {join_host_port(parts.hostname or '', parts.port)}"
         headers["Idempotency-Key"] = outgoing.id
         try:

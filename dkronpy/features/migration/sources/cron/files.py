@@ -109,11 +109,14 @@ def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
     votes: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
     for entry in filter(_has_time, islice(parse_entries(text), _MAX_SAMPLED_LINES)):
         if words := split_line(entry.line, 1)[1:]:
-            word, rest = words[0], " ".join(words[1:])
+            word = words[0]
+            rest = " ".join(words[1:])
             if not INVALID_CHAR_PATTERN.search(word):
                 vote = _guess_is_user(word, rest, entry.env.get("PATH", CRON_PATH), machine)
                 votes[vote].append((entry.number, word, rest))
-    yes, perhaps, no = votes[_IsUser.YES], votes[_IsUser.PERHAPS], votes[_IsUser.NO]
+    yes = votes[_IsUser.YES]
+    perhaps = votes[_IsUser.PERHAPS]
+    no = votes[_IsUser.NO]
     # One line may be a mistake, so it is outvoted by several lines that say the opposite.
     if len(yes) == 1 and len(no) > 1:
         return False
@@ -145,7 +148,8 @@ def _guess_is_user(word: str, rest: str, path: str, machine: MachineProbes) -> _
         return _IsUser.NO
     if word == "root":
         return _IsUser.YES
-    program, account = machine.is_program(word, path), machine.is_account(word)
+    program = machine.is_program(word, path)
+    account = machine.is_account(word)
     if program and not account:
         return _IsUser.NO
     if _SHELL_KEYWORD_PATTERN.match(rest):

@@ -92,7 +92,8 @@ def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
     for entry in parse_entries(crontab.text, crontab.cron):
         draft = JobDraft("", "cron", f"{crontab.name}, line {entry.number}", base_name=f"line-{entry.number}")
         if name := crontab.names.get(entry.number) or re.sub("-+", "-", replace_invalid_chars(entry.name)).strip("-"):
-            draft.base_name, draft.is_name_chosen = name, True
+            draft.base_name = name
+            draft.is_name_chosen = True
         try:
             _convert_line(entry, crontab, prefix, draft)
         except ValueError as error:
@@ -100,7 +101,8 @@ def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
         if entry.number == last and crontab.cron is CronKind.VIXIE:
             draft.add_change(ChangeKind.MEANING, "cron ignored this line, because it has no line end; here it runs")
         if entry.cut_over_job:
-            draft.base_name, draft.is_name_chosen = entry.cut_over_job.removeprefix(replace_invalid_chars(prefix)), True
+            draft.base_name = entry.cut_over_job.removeprefix(replace_invalid_chars(prefix))
+            draft.is_name_chosen = True
         yield draft
 
 
@@ -111,12 +113,14 @@ def _convert_line(entry: CrontabEntry, crontab: Crontab, prefix: str, draft: Job
     if len(words) <= int(crontab.system):
         fields = "a name" if draft.schedule.startswith("@") else "five fields"
         raise ValueError(f"the line needs {fields}{', a user' if crontab.system else ''} and a command")
-    user, raw_command = parse_user_name(words[0] if crontab.system else crontab.user), sanitize_comment(words[-1])
+    user = parse_user_name(words[0] if crontab.system else crontab.user)
+    raw_command = sanitize_comment(words[-1])
     text = _without_options(raw_command, draft)
     command, stdin = parse_command_and_stdin(text, crontab.cron)
     draft.command = strip_record_prefix(command)
     if recorded := RECORD_PREFIX_PATTERN.match(command):
-        draft.base_name, draft.is_name_chosen = recorded[1].removeprefix(replace_invalid_chars(prefix)), True
+        draft.base_name = recorded[1].removeprefix(replace_invalid_chars(prefix))
+        draft.is_name_chosen = True
     if not draft.command and crontab.cron is CronKind.BUSYBOX:
         raise ValueError("the line has a comment, but no command")
     check_text(f"{draft.schedule} {user} {raw_command}")
@@ -234,7 +238,8 @@ def _set_schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
 
 
 def _set_command(draft: JobDraft, stdin: str, user: str, env: dict[str, str], cron: CronKind) -> None:
-    command, shell = draft.command, env.get("SHELL", "/bin/sh")
+    command = draft.command
+    shell = env.get("SHELL", "/bin/sh")
     variables = {"PATH": CRON_PATH, "SHELL": shell}
     for name, value in env.items():
         if not _VARIABLE_NAME_PATTERN.fullmatch(name):

@@ -72,12 +72,15 @@ def parse_entries(text: str, cron: CronKind = CronKind.VIXIE) -> Iterator[Cronta
 
 def _join_continued_lines(text: str) -> Iterator[tuple[int, str]]:
     """Yield numbered lines. A backslash at the end joins a line with the next, even a comment."""
-    joined, first = "", 0
+    joined = ""
+    first = 0
     for number, line in enumerate([*text.split("\n"), ""], 1):
-        joined, first = joined + line.removesuffix("\\"), first or number
+        joined = joined + line.removesuffix("\\")
+        first = first or number
         if not line.endswith("\\"):
             yield first, joined
-            joined, first = "", 0
+            joined = ""
+            first = 0
 
 
 def _parse_variable(line: str) -> tuple[str, str] | None:

@@ -63,7 +63,8 @@ def parse_journal_events(entries: Iterable[JournalEntry]) -> Iterator[CronEvent]
     for time, fields in entries:
         if "cron" in fields.get("SYSLOG_IDENTIFIER", "").lower():
             pid = fields.get("SYSLOG_PID") or fields.get("_PID", "")
-            host, message = fields.get("_HOSTNAME", ""), fields.get("MESSAGE", "")
+            host = fields.get("_HOSTNAME", "")
+            message = fields.get("MESSAGE", "")
             if event := _parse_event(time, host, pid if pid.isdecimal() else None, message):
                 yield event
 
@@ -129,7 +130,8 @@ def _parse_iso_time(text: str) -> TimeNs:
 
 def _parse_traditional_time(match: re.Match[str], latest_seconds: int) -> TimeNs:
     """Return a traditional syslog time as local time. If it has no year, take the last that is not in the future."""
-    month, day = _MONTH_NAMES.index(match["month"]) + 1, int(match["day"])
+    month = _MONTH_NAMES.index(match["month"]) + 1
+    day = int(match["day"])
     last = date.fromordinal(date(1970, 1, 1).toordinal() + latest_seconds // DAY_SECONDS)
     year = last.year
     if match["year"]:

@@ -90,7 +90,8 @@ def read_machine_log(root: Path, zone: Zone, since: TimeNs, now: TimeNs) -> Cron
 
 def _read_journal_log(since: TimeNs, now: TimeNs) -> CronLog:
     events: list[CronEvent] = []
-    deadline, started = time.monotonic() + _READ_TIMEOUT_SECONDS, False
+    deadline = time.monotonic() + _READ_TIMEOUT_SECONDS
+    started = False
     try:
         begin = journal_start()
         identifiers = [f"--identifier={name}" for name in _SYSLOG_IDENTIFIERS]
@@ -146,7 +147,9 @@ def _list_log_files(path: Path) -> list[_CronLogFile]:
 
 def _read_backwards(files: Sequence[_CronLogFile], zone: Zone, since: TimeNs, now: TimeNs) -> CronLog:
     parts: list[list[str]] = []
-    begin, searched, reached_since = now, 0, False
+    begin = now
+    searched = 0
+    reached_since = False
     deadline = time.monotonic() + _READ_TIMEOUT_SECONDS
     for file in files:
         # A compressed file must be read in full. Skip a large one if it could only show that cron logs here at all.
@@ -175,7 +178,9 @@ def _read_blocks(path: Path) -> Iterator[bytes]:
         yield _read_compressed(path)
         return
     with path.open("rb") as file:
-        end, rest, last = file.seek(0, 2), b"", True
+        end = file.seek(0, 2)
+        rest = b""
+        last = True
         while end:
             start = max(end - _BLOCK_BYTES, 0)
             file.seek(start)
@@ -184,7 +189,8 @@ def _read_blocks(path: Path) -> Iterator[bytes]:
             if last:
                 data, last = data[: data.rfind(b"\n") + 1], b"\n" not in data
             rest, _, block = data.partition(b"\n") if start else (b"", b"", data)
-            rest, end = rest[:_BLOCK_BYTES] + b"\n", start
+            rest = rest[:_BLOCK_BYTES] + b"\n"
+            end = start
             yield block
 
 

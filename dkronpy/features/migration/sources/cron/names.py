@@ -123,7 +123,8 @@ class _ProgramCall(NamedTuple):
 
 
 def _split_calls(command: str, depth: int = 0) -> Iterator[_ProgramCall]:
-    call, redirected = _ProgramCall([], []), False
+    call = _ProgramCall([], [])
+    redirected = False
     for token in [*_TOKEN_PATTERN.finditer(command), None]:
         if token is None or token.lastgroup in ("operator", "comment"):
             yield from _strip_wrappers(call, depth)
@@ -235,7 +236,8 @@ def _is_preparation(program: str) -> bool:
 
 def _name_call(words: Sequence[str], folders: Sequence[str]) -> tuple[str, list[str]]:
     """Return a name for a program's call, and words that may distinguish it. `folders` name its working directory."""
-    program, arguments = words[0], [*_without_secrets(words[1:])]
+    program = words[0]
+    arguments = [*_without_secrets(words[1:])]
     name = _stem(program) or program_name(" ".join([program, *arguments]))
     program_folders = _folders(program)
     details = [*(word for argument in arguments for word in _extract_words(argument)), *program_folders]

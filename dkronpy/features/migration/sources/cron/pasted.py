@@ -33,7 +33,8 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     except ValueError as error:
         raise SpecError([("system", f"{error}: say whether the lines name users")]) from None
     known_cron = (None if system else pasted.cron) or detect_cron_from_text(pasted.text, system=system)
-    cron, cron_hint = known_cron or CronKind.VIXIE, "" if known_cron else "say which cron reads the crontab"
+    cron = known_cron or CronKind.VIXIE
+    cron_hint = "" if known_cron else "say which cron reads the crontab"
     jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)])
     documents = [_build_document(job, pasted) for job in jobs]
     earlier = find_earlier_jobs(documents, map(asdict, stored))

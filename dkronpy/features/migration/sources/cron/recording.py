@@ -78,7 +78,8 @@ def _wrap_line(
     if parts is None:
         raise ValueError("it has no command")
     before, text = parts.groups()
-    shell, vixie = entry.env.get("SHELL", "/bin/sh"), crontab.cron is CronKind.VIXIE
+    shell = entry.env.get("SHELL", "/bin/sh")
+    vixie = crontab.cron is CronKind.VIXIE
     if r"\\%" in text and vixie:
         raise ValueError(r"not every cron reads \\% alike")
     if shell.rpartition("/")[2] not in _KNOWN_SHELLS:
@@ -90,7 +91,8 @@ def _wrap_line(
         if crontab.cron_hint
         else _as_single_program(text, shell, crontab.cron)
     )
-    name, settings = names.generate(job.base_name), _schedule_options(job)
+    name = names.generate(job.base_name)
+    settings = _schedule_options(job)
     # If the line gets too long, try again without the schedule.
     for options in (settings, ()):
         start = " ".join([program, *options, name, "-- "])
@@ -143,7 +145,8 @@ def _schedule_options(job: ImportedJob) -> list[str]:
 
 def _update_schedule(line: str, match: re.Match[str], job: ImportedJob) -> str:
     """Return a wrapped line with the schedule that its fields have now."""
-    old, settings = _SCHEDULE_OPTION_PATTERN.search(match[0]), _schedule_options(job)
+    old = _SCHEDULE_OPTION_PATTERN.search(match[0])
+    settings = _schedule_options(job)
     if old is None or not settings:
         return line
     start = match.start()

@@ -202,7 +202,8 @@ def _busybox_size(field: CronField) -> int:
 
 def _busybox_numbers(text: str, field: CronField) -> set[int]:
     """Return a field's values. A range may run past the end of the field, and a step needs a range."""
-    size, low = _busybox_size(field), int(field is MONTH_FIELD)
+    size = _busybox_size(field)
+    low = int(field is MONTH_FIELD)
     numbers: set[int] = set()
     for item in text.split(","):
         match = _ITEM_PATTERN.fullmatch(item)
@@ -212,7 +213,8 @@ def _busybox_numbers(text: str, field: CronField) -> set[int]:
         start = low if first == "*" else _parse_number(first, field)
         end = low + size - 1 if first == "*" else _parse_number(last or first, field)
         if field is WEEKDAY_FIELD and start <= 1 and end == 7:
-            start, end = 0, 6
+            start = 0
+            end = 6
         if not (low <= start < low + size and low <= end < low + size):
             if field is WEEKDAY_FIELD and 7 in (start, end):
                 raise ValueError(f"BusyBox's crond has no weekday 7, and runs {item!r} every day: write 0, or *")
@@ -236,7 +238,8 @@ def _iterate_fires(parsed: tuple[CrontabField, ...], timezone: Zone, after: Time
 def _fires_on_day(midnight: int, clock: list[int], timezone: Zone, *, wildcard: bool) -> list[int]:
     """Return when (seconds since the epoch) cron runs on a day. `midnight` is its start on the local clock, and `clock`
     has the times in seconds after it."""
-    begin, end = timezone.to_utc(midnight), timezone.to_utc(midnight + DAY_SECONDS)
+    begin = timezone.to_utc(midnight)
+    end = timezone.to_utc(midnight + DAY_SECONDS)
     if end - begin == DAY_SECONDS:
         return [begin + time for time in clock]
     if wildcard:  # whenever the clock shows one of the times

@@ -73,7 +73,8 @@ def _as_list(value: object) -> list[object]:
 def _parse_policy(value: object, source: str, name: str) -> AclPolicy:
     wrapped = {key.lower(): item for key, item in _as_mapping(value).items()}
     if "rules" in wrapped and "path" not in wrapped:
-        name, value = str(wrapped.get("name") or name), wrapped["rules"]
+        name = str(wrapped.get("name") or name)
+        value = wrapped["rules"]
         try:
             value = parse_single_document(value) if isinstance(value, str) else value
         except ValueError as error:

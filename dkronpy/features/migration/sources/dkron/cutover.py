@@ -66,7 +66,8 @@ def _earliest_aligned_time(job: Job, old_job: Json, *, active: bool, decided: Ti
 
 def _parse_old_schedule(old_job: Json, now: TimeNs) -> Schedule | None:
     """Return the schedule that a job has in Dkron; None if it has none that can be read here."""
-    name, zone = old_job["name"], old_job.get("timezone") or ""
+    name = old_job["name"]
+    zone = old_job.get("timezone") or ""
     try:
         return parse(
             translate_schedule(old_job.get("schedule") or "", zone, detect_dialect(old_job), job=name, now=now)[0],
@@ -79,7 +80,8 @@ def _parse_old_schedule(old_job: Json, now: TimeNs) -> Schedule | None:
 
 def _has_unstored_run(old_job: Json, past: PastRuns, now: TimeNs) -> bool:
     """Whether Dkron has just begun a run that it has not stored yet. Dkron advances the job's `next` time first."""
-    due, schedule = read_time_field(old_job, "next"), _parse_old_schedule(old_job, now)
+    due = read_time_field(old_job, "next")
+    schedule = _parse_old_schedule(old_job, now)
     after = max(past.newest_group, now - _STORE_LAG_NS)
     if isinstance(schedule, IntervalSchedule):
         return due - schedule.interval > after
@@ -94,7 +96,9 @@ class DkronCutover:
     """Disables jobs in one old cluster, or enables them if `active` is set. Errors of the client are passed on."""
 
     def __init__(self, cluster: OldClusterClient, subjects: Sequence[MigratingJob], *, active: bool) -> None:
-        self._cluster, self._subjects, self._active = cluster, subjects, active
+        self._cluster = cluster
+        self._subjects = subjects
+        self._active = active
         self._jobs = cluster.read_jobs()
 
     def check(self) -> list[CutoverResult]:
@@ -120,7 +124,9 @@ class DkronCutover:
     # ---- Before the change.
 
     def _check_job(self, subject: MigratingJob, *, paused: bool) -> CutoverResult:
-        job, old_job, now = subject.job, self._jobs.get(subject.counterpart.name), time_ns()
+        job = subject.job
+        old_job = self._jobs.get(subject.counterpart.name)
+        now = time_ns()
         if old_job is None:
             return CutoverResult(job.name, absent=True)
         if refusal := self._find_refusal_reason(old_job, paused=paused):
@@ -161,7 +167,8 @@ class DkronCutover:
 
     def _change(self, subject: MigratingJob) -> CutoverResult | None:
         """Enable or disable the job. Return a result only if that is too early or refused."""
-        name, old_job = subject.job.name, self._cluster.read_job(subject.counterpart.name)
+        name = subject.job.name
+        old_job = self._cluster.read_job(subject.counterpart.name)
         if self._cluster.response_time <= subject.since:
             return CutoverResult(
                 name, waiting=f"the clock of {self._cluster.url} has not passed {format_rfc3339(subject.since)}"
@@ -183,7 +190,8 @@ class DkronCutover:
             return _describe_interval_wait(aligned_at)
         if not self._loses_retries(old_job):
             return ""
-        past, now = self._cluster.read_runs(old_job, subject.since), time_ns()
+        past = self._cluster.read_runs(old_job, subject.since)
+        now = time_ns()
         imminent = now - SECOND < read_time_field(old_job, "next") < now + _SETTLE_SECONDS / 2 * SECOND
         if imminent or _has_unstored_run(old_job, past, now) or _is_in_flight(old_job, past, now):
             return "a run is in flight there, and Dkron does not retry the runs of a disabled job"
@@ -196,13 +204,15 @@ class DkronCutover:
 
     def _find_cutover_time(self, subject: MigratingJob, changed: TimeNs) -> CutoverResult:
         """Return the cutover time if it is certain, or else why to wait. The job was changed by the time `changed`."""
-        job, old_job = subject.job, self._jobs.get(subject.counterpart.name)
+        job = subject.job
+        old_job = self._jobs.get(subject.counterpart.name)
         if old_job is None:
             return CutoverResult(job.name, absent=True)
         if not self._has_target_state(old_job):  # a starting run can overwrite the job with a stale copy
             return CutoverResult(job.name, waiting=f"{self._cluster.url} has not kept the change yet")
         switched = max(subject.since, self._cluster.read_toggle_time(old_job))
-        past, now = self._cluster.read_runs(old_job, subject.since), time_ns()
+        past = self._cluster.read_runs(old_job, subject.since)
+        now = time_ns()
         if not is_dkronpy_job(old_job) and now < switched + _STORE_LAG_NS and _has_unstored_run(old_job, past, now):
             return CutoverResult(job.name, waiting="Dkron has begun a run that it has not stored yet")
         if self._active:

@@ -103,18 +103,23 @@ def _observe(cluster: OldClusterClient, subjects: Sequence[MigratingJob]) -> lis
     zone = cluster.read_timezone()
     until = cluster.response_time - _STORE_LAG_NS
     # The order matters: a run that ends between the requests shows in its job's last success or error.
-    busy, jobs = cluster.read_running_jobs(), cluster.read_jobs()
+    busy = cluster.read_running_jobs()
+    jobs = cluster.read_jobs()
     observations: list[Observation] = []
     for subject in subjects:
-        name, old_job = subject.job.name, jobs.get(subject.counterpart.name)
+        name = subject.job.name
+        old_job = jobs.get(subject.counterpart.name)
         if old_job is None:
             observations.append(Observation(name, subject.since, max(subject.since, until), absent=True))
             continue
-        since, end, runs = max(subject.since, read_time_field(old_job, "created_at")), until, ()
+        since = max(subject.since, read_time_field(old_job, "created_at"))
+        end = until
+        runs = ()
         ended = max(read_time_field(old_job, "last_success"), read_time_field(old_job, "last_error"))
         if busy is None or old_job["name"] in busy or old_job.get("running") or ended > since:
             past = cluster.read_runs(old_job, since - _MAX_START_DELAY_NS, output=True)
-            since, end = max(since, past.since), min([until, *(group - 1 for group in past.waiting)])
+            since = max(since, past.since)
+            end = min([until, *(group - 1 for group in past.waiting)])
             runs = past.between(since, end)
         # Dkron ignores the job's time zone for named schedules such as @daily.
         named = not is_dkronpy_job(old_job) and str(old_job.get("schedule")).startswith("@")

@@ -84,7 +84,8 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
         original = str(source.get("name"))
         if is_dkronpy_job(source):
             return copy_dkronpy_job(source, dump.executions.get(original, ()))
-        name, dialect = to_job_name(original), detect_dialect(source)
+        name = to_job_name(original)
+        dialect = detect_dialect(source)
         try:
             if (other := original_names.setdefault(name, original)) != original:
                 raise ValueError(
@@ -111,7 +112,8 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
 
 def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> SourceFires:
     """Return the job's fires by Dkron's rules."""
-    schedule, timezone = source.get("schedule") or "", document.get("timezone") or ""
+    schedule = source.get("schedule") or ""
+    timezone = document.get("timezone") or ""
     starts, expires = (parse_rfc3339(text) if (text := document.get(key)) else 0 for key in ("starts_at", "expires_at"))
 
     def read(after: TimeNs, count: int) -> list[TimeNs]:

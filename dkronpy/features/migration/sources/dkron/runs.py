@@ -85,10 +85,13 @@ def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bo
     runs: list[NodeRun] = []
     waiting: list[int] = []
     for (group, node), run_attempts in attempts.items():
-        first, last = run_attempts[0], run_attempts[-1]
-        started, finished = read_time_field(first, "started_at"), read_time_field(last, "finished_at")
+        first = run_attempts[0]
+        last = run_attempts[-1]
+        started = read_time_field(first, "started_at")
+        finished = read_time_field(last, "finished_at")
         if is_dkronpy:
-            running, result = not State(last["state"]).is_final, (last.get("exit_code"), last.get("output"))
+            running = not State(last["state"]).is_final
+            result = (last.get("exit_code"), last.get("output"))
         else:
             running = not finished and (group == records[-1]["group"] or now - group < _ORPHAN_AGE_NS)
             result = _parse_result(last, job)

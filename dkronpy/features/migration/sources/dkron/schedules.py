@@ -60,7 +60,8 @@ def parse_field(text: str, field: CronField, dialect: DkronDialect) -> CrontabFi
         first, last, step_text = match.groups()
         step = int(step_text or 1)
         if first in ("*", "?"):
-            low, top = field.low, high
+            low = field.low
+            top = high
             star = star or dialect is DkronDialect.V1 or step == 1
         else:
             low = _parse_number(first, field)
@@ -86,7 +87,8 @@ def dkron_fires(
 
     Raises ValueError for a schedule that Dkron rejects."""
     if dialect is DkronDialect.V4 and (prefix := _ZONE_PREFIX_PATTERN.match(schedule)):
-        schedule, timezone = schedule[prefix.end() :], prefix[1]
+        schedule = schedule[prefix.end() :]
+        timezone = prefix[1]
     zone = _load_zone(timezone or local_zone())
     if not schedule.startswith("@"):
         texts = split_fields(schedule, dialect, job)
@@ -165,7 +167,8 @@ def translate_schedule(
     """Return the translated schedule and its changes. `job` is the name in Dkron. Raises ValueError for a schedule that
     Dkron itself rejects."""
     prefix = match[0] if dialect is DkronDialect.V4 and (match := _ZONE_PREFIX_PATTERN.match(schedule)) else ""
-    text, changes = schedule[len(prefix) :].strip(), list[ImportChange]()
+    text = schedule[len(prefix) :].strip()
+    changes = list[ImportChange]()
     if not text.startswith("@"):
         if not timezone and not prefix:
             changes.append(_zone_change())

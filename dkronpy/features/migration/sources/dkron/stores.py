@@ -73,7 +73,8 @@ def _read_etcd(access: DkronStoreAccess) -> KeyValuePairs:
         await store.open()
         try:
             pairs: list[tuple[str, bytes]] = []
-            after, more = "", True
+            after = ""
+            more = True
             while more:
                 page = await store.list(f"{access.keyspace}/", after=after, limit=_KEYS_PER_REQUEST)
                 pairs += [(entry.key, entry.value) for entry in page.entries]

@@ -74,7 +74,8 @@ DRIVER: Final = DsariDriver()
 
 def _describe_manual_cutover(subject: MigratingJob, *, active: bool) -> str:
     command, change = ("give-back", "restore") if active else ("take", "remove")
-    job, counterpart = subject.job.name, subject.counterpart
+    job = subject.job.name
+    counterpart = subject.counterpart
     return (
         f"dsari can't switch a single job. At a time when no run waits there, run `dkron {command} --by-hand {job}`, "
         f'{change} the schedule of "{counterpart.name}" in {counterpart.place}, send SIGHUP to dsari-daemon, '

@@ -95,7 +95,8 @@ def _postgresql_url(dsn: str) -> str:
 def _mysql_url(connection: Mapping[str, Any]) -> str:
     if key := next(filter(connection.get, _UNSUPPORTED_MYSQL_SETTINGS), ""):
         raise ValueError(f"database.connection.{key}: is not supported: use --database mysql://USER:PASSWORD@HOST/NAME")
-    host, port = connection.get("host") or "localhost", connection.get("port") or 3306
+    host = connection.get("host") or "localhost"
+    port = connection.get("port") or 3306
     user = quote(str(connection.get("user") or ""), safe="")
     password = quote(str(connection.get("passwd") or connection.get("password") or ""), safe="")
     name = quote(str(connection.get("db") or connection.get("database") or ""), safe="")
@@ -106,8 +107,10 @@ def _mongodb_url(uri: str, connection: Mapping[str, Any], database: str) -> str:
     """Return a MongoDB URI that includes the database's name, which dsari configures separately."""
     if not uri:
         options = {key: str(value).lower() if value in (True, False) else value for key, value in connection.items()}
-        host, port = options.pop("host", None) or "localhost", options.pop("port", None) or 27017
-        user, password = options.pop("username", None), options.pop("password", None)
+        host = options.pop("host", None) or "localhost"
+        port = options.pop("port", None) or 27017
+        user = options.pop("username", None)
+        password = options.pop("password", None)
         login = f"{quote(str(user), safe='')}:{quote(str(password or ''), safe='')}@" if user else ""
         uri = f"mongodb://{login}{join_host_port(str(host), port)}/?{urlencode(options)}"
     parts = urlsplit(uri)

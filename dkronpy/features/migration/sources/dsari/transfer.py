@@ -225,7 +225,8 @@ def _effective_retention(job: Json, defaults: Mapping[str, Any]) -> _ImportReten
     """Return what the history keeps of a job. `defaults` is the server's response to `GET /v1/retention`."""
     ages = {name: None if defaults[name] is None else round(defaults[name] * SECOND) for name in ("age", "failed_age")}
     merged: dict[str, int | None] = {**defaults, **ages, **retention_overrides(parse_job(job).retention)}
-    age, failed_count = merged["age"] or UNLIMITED_AGE_OR_SIZE, merged["failed_count"]
+    age = merged["age"] or UNLIMITED_AGE_OR_SIZE
+    failed_count = merged["failed_count"]
     max_runs = defaults["max_runs"] or UNLIMITED_RUNS
     return _ImportRetention(
         count=min(merged["count"] or UNLIMITED_RUNS, max_runs),

@@ -160,7 +160,8 @@ def _observe_saved(
     subject: MigratingJob, cron_jobs: Sequence[CronJob], jobs: Sequence[BatchJob], until: TimeNs
 ) -> Observation | None:
     """Return a CronJob's runs from the objects in a saved file, or None if the file doesn't mention the CronJob."""
-    name, namespace = subject.counterpart.name, subject.counterpart.place
+    name = subject.counterpart.name
+    namespace = subject.counterpart.place
     own_jobs = [job for job in jobs if job.cron_job == name and namespace in ("", job.metadata.namespace)]
     matches = [item for item in cron_jobs if item.metadata.name == name and namespace in ("", item.metadata.namespace)]
     if len({item.metadata.namespace for item in (*own_jobs, *matches)}) > 1:
@@ -204,7 +205,8 @@ async def _suspend(api: CronJobsApi, subject: MigratingJob) -> CutoverResult:
             cron_job = await api.set_suspended(cron_job, now, suspend=True)
         except KubernetesError as error:
             return _to_failure(job, error)
-    last_fire, noticed_at = cron_job.last_fire(jobs), cron_job.cutover_at + _CONTROLLER_LAG_NS
+    last_fire = cron_job.last_fire(jobs)
+    noticed_at = cron_job.cutover_at + _CONTROLLER_LAG_NS
     next_fires = cron_job.fires(max(last_fire, subject.since), 1)
     may_fire = next_fires is None or any(fire <= noticed_at for fire in next_fires)
     if may_fire and api.listed_at < noticed_at + _CONTROLLER_LAG_NS:

@@ -81,15 +81,18 @@ def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime:
     if not containers:
         raise ValueError("template.spec.containers: is missing: write at least one container")
     if runtime == KUBERNETES_RUNTIME:
-        executor, config = KUBERNETES_RUNTIME, _build_kubernetes_config(job_template, namespace)
+        executor = KUBERNETES_RUNTIME
+        config = _build_kubernetes_config(job_template, namespace)
     elif not runtime and (len(containers) > 1 or not containers[0].get("command")):
-        executor, config = KUBERNETES_RUNTIME, _build_kubernetes_config(job_template, namespace)
+        executor = KUBERNETES_RUNTIME
+        config = _build_kubernetes_config(job_template, namespace)
         reason = "it has several containers" if len(containers) > 1 else "its command is inside its image"
         draft.add_change(
             ChangeKind.MEANING, f"{reason}, so it still runs in the cluster: its nodes must be agents there"
         )
     else:
-        executor, config = "shell", _build_shell_config(draft, pod, runtime)
+        executor = "shell"
+        config = _build_shell_config(draft, pod, runtime)
     if (limit := integer_at(job, "activeDeadlineSeconds")) is not None:
         config["timeout"] = f"{limit}s"
         draft.add_change(
@@ -131,7 +134,8 @@ def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
     env = _convert_env(draft, container)
     command = _read_arguments(container, "command", env)
     arguments = _read_arguments(container, "args", env)
-    image, folder = text_at(container, "image"), text_at(container, "workingDir")
+    image = text_at(container, "image")
+    folder = text_at(container, "workingDir")
     if runtime:
         line = [*runtime.split(), "run", "--rm", *(f"--env={name}" for name in env)]
         line += [f"--workdir={folder}"] if folder else []

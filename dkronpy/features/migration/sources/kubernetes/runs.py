@@ -176,7 +176,8 @@ def build_observation(subject: MigratingJob, cron_job: CronJob, jobs: Sequence[B
 
 def _find_cleanup_horizon(cron_job: CronJob, jobs: Sequence[BatchJob], now: TimeNs) -> TimeNs:
     """Return the time up to which Kubernetes may have deleted Jobs."""
-    spec, last = cron_job.spec, cron_job.last_scheduled_at
+    spec = cron_job.spec
+    last = cron_job.last_scheduled_at
     times = [last if spec.concurrency_policy == "Replace" else 0]
     if (ttl := spec.job_template.spec.ttl_seconds_after_finished) is not None:
         times.append(min(last, now - ttl * SECOND))

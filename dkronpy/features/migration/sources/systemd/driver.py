@@ -68,7 +68,8 @@ DRIVER: Final = SystemdDriver()
 
 
 def _observe(subject: MigratingJob) -> Observation:
-    name, counterpart = subject.job.name, subject.counterpart
+    name = subject.job.name
+    counterpart = subject.counterpart
     until = time.time_ns() - _JOURNAL_LAG_NS
     try:
         manager = ServiceManager(counterpart.user)
@@ -90,7 +91,9 @@ def _observe(subject: MigratingJob) -> Observation:
 
 def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
     """Return what one machine's entries say about a timer; None if they don't mention it."""
-    name, counterpart, user = subject.job.name, subject.counterpart, bool(subject.counterpart.user)
+    name = subject.job.name
+    counterpart = subject.counterpart
+    user = bool(subject.counterpart.user)
     try:
         timing = _imported_timing(counterpart, zone)
     except ValueError as error:
@@ -143,7 +146,9 @@ def _attempt(subject: MigratingJob, step: _CutoverStep, *, begun: bool) -> Cutov
 
 
 def _check_stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
-    job, now, timing = subject.job, time.time_ns(), timer.timing()
+    job = subject.job
+    now = time.time_ns()
+    timing = timer.timing()
     if refused := _find_refusal_reason(manager, timer, active=False):
         return CutoverResult(job.name, refused=refused)
     manager.journal_start()  # fail early if the journal, which will have the cutover time, is unreadable
@@ -156,7 +161,8 @@ def _check_stop(subject: MigratingJob, manager: ServiceManager, timer: TimerStat
 
 
 def _stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
-    job, timing = subject.job, timer.timing()
+    job = subject.job
+    timing = timer.timing()
     if timer.is_active:
         if refused := _find_refusal_reason(manager, timer, active=False):
             return CutoverResult(job.name, refused=refused)
@@ -176,7 +182,8 @@ def _stop(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> 
 
 
 def _check_resume(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -> CutoverResult:
-    job, now = subject.job, time.time_ns()
+    job = subject.job
+    now = time.time_ns()
     if refused := _find_refusal_reason(manager, timer, active=True):
         return CutoverResult(job.name, refused=refused)
     manager.journal_start()
@@ -203,7 +210,8 @@ def _resume(subject: MigratingJob, manager: ServiceManager, timer: TimerState) -
 
 def _find_refusal_reason(manager: ServiceManager, timer: TimerState, *, active: bool) -> str:
     """Return why the timer can't be resumed, or without `active` stopped for good."""
-    properties, name = timer.properties, timer.name
+    properties = timer.properties
+    name = timer.name
     state = properties["UnitFileState"]
     if not manager.can_control:
         return f"only root may switch {name}: run the agent as root, or {_BY_HAND_HINT}"
@@ -249,7 +257,9 @@ def _finish(subject: MigratingJob, moment: TimeNs) -> CutoverResult:
 
 def _to_job_time(job: Job, moment: TimeNs) -> TimeNs:
     """Convert a cutover time from the timer's schedule to the job's, whose fires `spread` shifts to later times."""
-    cut, schedule, latest = moment, compile_schedule(job), moment + _spread_shift(job)
+    cut = moment
+    schedule = compile_schedule(job)
+    latest = moment + _spread_shift(job)
     while (fire := schedule.next(cut)) is not None and fire <= latest:
         cut = fire
     return cut

@@ -18,7 +18,8 @@ from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 
-FIRST_YEAR, LAST_YEAR = 1970, 2199
+FIRST_YEAR = 1970
+LAST_YEAR = 2199
 _NAMED_EXPRESSIONS: Final = {
     "minutely": "*-*-* *:*:00",
     "hourly": "*-*-* *:00:00",
@@ -215,7 +216,8 @@ def _parse_weekdays(text: str) -> frozenset[int]:
     days: set[int] = set()
     for item in text.rstrip(",").split(","):
         first, _, last = item.replace("..", "-").partition("-")
-        begin, end = _parse_weekday(first), _parse_weekday(last or first)
+        begin = _parse_weekday(first)
+        end = _parse_weekday(last or first)
         if begin > end:
             raise OnCalendarError(f"{item!r} is in the wrong order: weeks begin with Monday")
         days.update(range(begin, end + 1))

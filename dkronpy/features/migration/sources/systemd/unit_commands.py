@@ -22,7 +22,8 @@ class SpecifierExpander:
     """Replaces specifiers such as `%n` in a unit's settings."""
 
     def __init__(self, unit: SystemdUnit) -> None:
-        stem, path = unit.name.rpartition(".")[0], unit.machine.to_original_path(unit.path)
+        stem = unit.name.rpartition(".")[0]
+        path = unit.machine.to_original_path(unit.path)
         prefix, at, instance = stem.partition("@")
         last = prefix.rpartition("-")[2]
         values = {"n": unit.name, "N": stem, "p": prefix, "i": instance, "j": last}
@@ -31,7 +32,8 @@ class SpecifierExpander:
         values |= {"T": "/tmp", "V": "/var/tmp"}
         values["f"] = "/" + _unescape(instance if at else prefix).lstrip("/")
         if owner := unit.owner:
-            home, uid = owner.home, owner.uid
+            home = owner.home
+            uid = owner.uid
             values |= {"h": home, "E": f"{home}/.config", "C": f"{home}/.cache", "t": f"/run/user/{uid}"}
             values |= {"u": owner.name, "U": str(uid)}
         elif str(path.parent.absolute()).endswith(tuple(map(str, SYSTEM_UNIT_DIRS))):  # other units may be a user's
@@ -89,7 +91,8 @@ def _translate_command(words: list[str], specifiers: SpecifierExpander, env: Map
     if "$" in program:
         raise UnitError(f"systemd replaces no variables in the program {program!r}: write its path")
     text, plain = _translate_word(program)
-    shell_words, dropped = [text], list[str]()
+    shell_words = [text]
+    dropped = list[str]()
     for word in arguments:
         if ":" in prefixes:
             text, is_constant = _translate_word(word.replace("$", "$$"))
@@ -129,7 +132,8 @@ def _split_value(value: str) -> list[str]:
         elif char == quote:
             quote = ""
         elif not quote and char in "\"'":
-            quote, word = char, word or ""
+            quote = char
+            word = word or ""
         elif not quote and char in " \t\n\r":
             words += [] if word is None else [word]
             word = None
@@ -141,7 +145,8 @@ def _split_value(value: str) -> list[str]:
 def _translate_word(word: str) -> tuple[str, bool]:
     """Return a word in shell syntax, and whether it is constant and so needs no shell."""
     parts: list[str] = []
-    literal, position = "", 0
+    literal = ""
+    position = 0
     for match in _SUBSTITUTION_PATTERN.finditer(word):
         literal += word[position : match.start()]
         position = match.end()

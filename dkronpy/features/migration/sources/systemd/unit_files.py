@@ -95,7 +95,8 @@ def parse_unit(text: str, source: str, unit: SystemdUnit) -> None:
 
 def _join_lines(text: str) -> Iterator[tuple[int, str]]:
     """Yield numbered lines without comments. A backslash at the end joins a line with the next."""
-    joined, first = "", 0
+    joined = ""
+    first = 0
     for number, line in enumerate(re.split("[\n\r]", text), 1):
         if line.lstrip(WHITE_SPACE)[:1] in ("#", ";"):
             continue
@@ -106,7 +107,8 @@ def _join_lines(text: str) -> Iterator[tuple[int, str]]:
             continue
         if whole := joined.strip(WHITE_SPACE):
             yield first, whole
-        joined, first = "", 0
+        joined = ""
+        first = 0
     if whole := joined.strip(WHITE_SPACE):
         yield first, whole
 
@@ -215,7 +217,8 @@ def reject_quotes(text: str) -> str:
 
 def parse_time_span(text: str) -> DurationNs:
     """Return a time span such as `1h 30min`. Numbers without a unit are seconds. Raises UnitError."""
-    rest, total = text.strip().removeprefix("+"), 0.0
+    rest = text.strip().removeprefix("+")
+    total = 0.0
     if not rest:
         raise UnitError("a time span is empty")
     while rest:

@@ -120,7 +120,8 @@ class TimerLog:
                 self.runs[index] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL_CHARS:])
 
     def _add_service_entry(self, entry: JournalEntry, invocation: str) -> None:
-        kind, message = entry.fields.get("MESSAGE_ID"), entry.fields.get("MESSAGE", "")
+        kind = entry.fields.get("MESSAGE_ID")
+        message = entry.fields.get("MESSAGE", "")
         if kind == _STARTED_ID and message.startswith("Finished "):  # all that a user's systemd says about a success
             kind = _SUCCEEDED_ID
         if invocation != self._invocation:
@@ -130,7 +131,8 @@ class TimerLog:
             if self._is_restarting:  # the run keeps only the output of its last try
                 del self._run_indexes[self._invocation]
             self.runs.append(OldRun(self.runs.pop().started if self._is_restarting else started))
-            self._invocation, self._is_restarting = invocation, False
+            self._invocation = invocation
+            self._is_restarting = False
             self._run_indexes[invocation] = len(self.runs) - 1
         run = self.runs[-1]
         if kind == _RESTART_ID:
@@ -160,7 +162,8 @@ class TimerLog:
         for run in self.runs:
             fire = None
             while next_fire is not None and next_fire <= run.started:
-                fire, next_fire = next_fire, next(fires, None)
+                fire = next_fire
+                next_fire = next(fires, None)
             if run.started and self._active_at(run.started, otherwise=active):
                 recently = run.started - timing.max_start_delay
                 catches_up = timing.persistent and any(

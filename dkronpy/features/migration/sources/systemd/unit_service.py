@@ -89,7 +89,8 @@ def add_service(draft: JobDraft, service: SystemdUnit) -> None:
     expand = SpecifierExpander(service)
     before: list[str] = []
     if folder := service.last("Service", "WorkingDirectory").read(lambda text: reject_quotes(expand(text))):
-        optional, path = folder.startswith("-"), folder.removeprefix("-")
+        optional = folder.startswith("-")
+        path = folder.removeprefix("-")
         quoted_path = '"$HOME"' if path == "~" else shlex.quote(path)
         before.append(f"cd {quoted_path} || {'true' if optional else 'exit 200'}")
     env = _read_environment(draft, service, expand)

@@ -96,7 +96,8 @@ class _RaftReplay:
 
 def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]]) -> DkronData:
     modified = file.stat().st_mtime_ns
-    replay, damage = _RaftReplay(written=modified), ""
+    replay = _RaftReplay(written=modified)
+    damage = ""
     for _, snapshot in snapshots:
         try:
             replay = _restore(snapshot)

@@ -147,7 +147,8 @@ def _badger_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
     while head := state.read(8):
         for _, pair in protobuf_fields(_read_exactly(state, int.from_bytes(head, "little"))):
             parts = dict(protobuf_fields(pair)) if isinstance(pair, bytes) else {}
-            key, value = parts.get(1), parts.get(2)
+            key = parts.get(1)
+            value = parts.get(2)
             if key != last and isinstance(key, bytes) and isinstance(value, bytes) and value:
                 yield key, value
             last = key

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 # ---- Protobuf's wire format.
 
-_VARINT_TYPE, _LENGTH_DELIMITED_TYPE = 0, 2
+_VARINT_TYPE = 0
+_LENGTH_DELIMITED_TYPE = 2
 _FIXED_TYPE_BYTES: Final = {1: 8, 5: 4}
 
 

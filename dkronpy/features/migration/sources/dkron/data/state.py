@@ -105,7 +105,8 @@ class DkronState:
         if job.schedule == old.schedule:
             job.next = max(job.next, old.next)
         else:
-            job.next, self._scheduled_at[job.name] = ZERO_TIME, time
+            job.next = ZERO_TIME
+            self._scheduled_at[job.name] = time
         self._jobs[job.name] = job
         if job.parent_job != old.parent_job:
             self._leave_parent(old)
@@ -160,9 +161,11 @@ class DkronState:
         self._store(execution)
         finished = OptionalTime(has_value=True, time=execution.finished_at)
         if is_new and execution.success:
-            job.success_count, job.last_success = job.success_count + 1, finished
+            job.success_count = job.success_count + 1
+            job.last_success = finished
         elif is_new:
-            job.error_count, job.last_error = job.error_count + 1, finished
+            job.error_count = job.error_count + 1
+            job.last_error = finished
         job.status = run_status({other.success for other in by_key.values() if other.group == execution.group})
 
 
