@@ -126,7 +126,7 @@ class HttpJobClient:
 
 
 async def _on_headers_sent(_session: aiohttp.ClientSession, context: SimpleNamespace, _headers: object) -> None:
-    context.trace_request_ctx["progress"].sent = True
+    context.trace_request_ctx["progress"].headers_sent = True
 
 
 @contextmanager

@@ -50,7 +50,7 @@ PathText = Annotated[str, InPath()]
 RecordName = Annotated[str, InPath(_NAME_SCHEMA)]
 ValidRecordName = Annotated[str, InPath(_NAME_SCHEMA, _validate_name)]
 JobName = Annotated[str, InPath(), _JOB_DOC]
-ExistingJob = Annotated[Versioned[Job], InPath(load=lambda context, _, name: context.job(name)), _JOB_DOC]
+ExistingJob = Annotated[Versioned[Job], InPath(load=lambda context, _, name: context.require_job(name)), _JOB_DOC]
 WritableJob = Annotated[Job, InPath(load=ApiContext.writable_job), _JOB_DOC]
 ExistingNode = Annotated[Member, InPath(load=ApiContext.require_node), Doc("The node's name.")]
 

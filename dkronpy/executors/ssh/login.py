@@ -46,7 +46,7 @@ async def connect(address: SshAddress, options: SshOptions) -> asyncssh.SSHClien
         )
     except asyncssh.PermissionDenied as error:
         assert login is not None
-        raise Failed(login.rejection(address, options), SSH_FAILURE_EXIT_CODE) from error
+        raise Failed(login.explain_rejection(address, options), SSH_FAILURE_EXIT_CODE) from error
     except (asyncssh.KeyImportError, asyncssh.KeyEncryptionError) as error:
         raise Failed(_explain_key_error(str(error), options), SSH_FAILURE_EXIT_CODE) from error
     except (asyncssh.Error, OSError, ValueError) as error:  # an invalid ~/.ssh/config raises ValueError

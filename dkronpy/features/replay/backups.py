@@ -74,7 +74,7 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
         stored["calendars"],
         stored["groups"],
         collect_pauses(stored["activity"].values(), stored["pause"].get(None)),
-        0 if pairing is None else scheduling_since(pairing.since, standby=pairing.dormant),
+        0 if pairing is None else scheduling_since(pairing.since, standby=pairing.is_dormant),
         zone=stored["timezone"].get(None),
     )
 

@@ -171,7 +171,7 @@ class ChannelWriter(EncryptedRecords[ChannelRecord]):
         if channel.receives is None or (old is not None and old.channel.receives is channel.receives):
             return
         if roles := sorted(
-            role for role, stored in self._mirror.roles.items() if matches_any(name, stored.value.claims)
+            role for role, stored in self._mirror.roles.items() if matches_any(name, stored.value.team_patterns)
         ):
             fix = "select the team's jobs with a rule, or use a channel whose name fits no role's jobs"
             yield "receives", f"would send the jobs of all teams to a channel of role {roles[0]!r}: {fix}"

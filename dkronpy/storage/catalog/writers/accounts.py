@@ -99,7 +99,7 @@ class RoleWriter(NamedRecords[Role]):
         it."""
 
         def check(_: Role | None) -> None:
-            if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has(name)):
+            if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has_role(name)):
                 raise HasDependentsError("tokens", f"tokens have role {name!r}: {join_names(users)}; revoke them first")
 
         return await self._delete(name, check, by=by)

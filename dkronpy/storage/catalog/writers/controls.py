@@ -35,7 +35,7 @@ class ControlWriter(Writer):
         _, pause = await self._update(
             self._keys.pause,
             None,
-            lambda old: old if old and old.holds else Pause(self._now(), 0, reason, by),
+            lambda old: old if old and old.is_active else Pause(self._now(), 0, reason, by),
             lambda _, __: self._audit(by, AuditAction.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
@@ -45,7 +45,7 @@ class ControlWriter(Writer):
         _, pause = await self._update(
             self._keys.pause,
             None,
-            lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.holds else old,
+            lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.is_active else old,
             lambda _, __: self._audit(by, AuditAction.RESUMED, ObjectKind.SCHEDULING),
         )
         return pause or Pause(0, 0)
