@@ -30,3 +30,10 @@ def test_the_files_in_the_description_of_a_package_exist() -> None:
         places = (file.parent, file.parent.parent, ROOT / "dkronpy")
         for name in re.findall(r"`(\w[\w/]*(?:\.py|/))`", file.read_text()):
             assert any((place / name).exists() for place in places) or any(file.parent.rglob(name)), f"{file}: {name}"
+
+
+def test_class_names_are_unique() -> None:
+    """The client's types are exempt, because they are named after the records that they show."""
+    files = [file for file in ROOT.glob("dkronpy/**/*.py") if file.parent.name != "client"]
+    counts = Counter(name for file in files for name in re.findall(r"^class (\w+)", file.read_text(), re.MULTILINE))
+    assert [name for name, count in counts.items() if count > 1] == []
