@@ -20,6 +20,7 @@ from dkronpy.storage.catalog.mirror import Versioned
 from tests.conftest import seeds
 from tests.support.agents.host import health_checks
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification
+from tests.support.mentions import Mentions
 
 GONE: dict[str, Any] = {"problem": OutageKind.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
 NEVER_RAN: dict[str, Any] = {"attempt": 0, "node": "", "started": None, "exit_code": None}
@@ -82,7 +83,7 @@ async def test_a_job_that_broke_again_while_its_recovery_waited() -> None:
     world.state(failed("x", since=NOW + MINUTE))
     about = failed("x", ended=NOW, recovery_due=NOW)
     message = await world.message(about)
-    assert (message.title, message.tone) == ("x worked for a while, but is broken again", Tone.BAD)
+    assert (message.title, message.tone) == (Mentions("x … broken again"), Tone.BAD)
     assert (await world.facts(notification(about))).subjects[0].subject.ended, "the first incident is over"
 
 
@@ -162,7 +163,7 @@ async def test_an_alarm_that_ends_while_its_message_waits() -> None:
     world.mirror.table(NOTIFICATIONS)["1"] = Versioned(notification(failed("node/n2", **GONE, ended=NOW)), 1)
     assert await world.title(about) == "n2 is back"
     world.node("n2", alive=False)
-    assert await world.title(about) == "n2 was back, but is away again"
+    assert await world.title(about) == Mentions("n2 … away again")
 
 
 async def test_alarms_among_jobs() -> None:

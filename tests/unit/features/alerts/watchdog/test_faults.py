@@ -23,12 +23,12 @@ NOW = 1_800_000_000 * 10**9
 
 def of_cluster(nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW) -> dict[str, str]:
     mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
-    metrics = SimpleNamespace(lead=SimpleNamespace(history_away=lambda: history_away))
+    metrics = SimpleNamespace(leader_view=SimpleNamespace(history_unavailable_seconds=lambda: history_away))
     host = fake_host(
         mirror=mirror,
         metrics=metrics,
         nodes=lambda: nodes,
-        failing_members=lambda: dict(failing_members),
+        failing_store_members=lambda: dict(failing_members),
         now=lambda: now,
     )
     return {name: fault.text for check in cluster_checks(host) for name, fault in check.probe().items()}

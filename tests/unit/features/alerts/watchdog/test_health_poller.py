@@ -71,13 +71,13 @@ class World:
             settings=lambda: SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd"),
             mirror=cast(Any, SimpleNamespace(table=self._table, drains={})),
             history=cast(Any, None),
-            metrics=cast(Any, SimpleNamespace(lead=lead)),
+            metrics=cast(Any, SimpleNamespace(leader_view=lead)),
             nodes=self.nodes,
-            offsets=dict,
+            clock_offsets=dict,
             leader=lambda: self.leader,
-            leading=lambda: self.leader == "s2",
+            is_leader=lambda: self.leader == "s2",
             faults=dict,
-            failing_members=dict,
+            failing_store_members=dict,
             now=lambda: 1,
         )
         return Watchdog(host, self.inquiry, None, None)

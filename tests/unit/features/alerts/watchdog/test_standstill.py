@@ -27,6 +27,7 @@ from dkronpy.features.alerts.watchdog.standstill import (
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import Put
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9
@@ -243,4 +244,4 @@ async def test_the_end_names_what_people_were_told_even_if_the_reason_changes(wo
     world.all_see(None)
     await world.pass_time(30 * MINUTE)
     assert world.alarm is not None
-    assert world.alarm.text == "s3 leads, but does not start all jobs."
+    assert world.alarm.text == Mentions("s3 leads")

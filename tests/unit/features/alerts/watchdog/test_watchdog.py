@@ -27,20 +27,20 @@ class World:
         self.held = False
         self.head = (NOW + SECOND, "backup")
         self.lead: Any = SimpleNamespace(
-            lag=0.0, scheduler=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
+            lag_seconds=0.0, scheduler=SimpleNamespace(timeline=SimpleNamespace(peek=lambda: self.head))
         )
-        metrics = SimpleNamespace(lead=self.lead)
+        metrics = SimpleNamespace(leader_view=self.lead)
         host = fake_host(
             settings=lambda: SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="", backend="etcd"),
             mirror=cast(Any, self.mirror),
             history=cast(Any, None),
             metrics=cast(Any, metrics),
             nodes=list,
-            held=lambda: self.held,
-            offsets=dict,
-            failing_members=dict,
+            is_scheduling_held=lambda: self.held,
+            clock_offsets=dict,
+            failing_store_members=dict,
             leader=lambda: self.leader,
-            leading=lambda: self.leader == "s1",
+            is_leader=lambda: self.leader == "s1",
             faults=lambda: self.faults,
             now=lambda: NOW,
         )
