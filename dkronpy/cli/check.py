@@ -11,7 +11,7 @@ from typing import Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.output import StdoutError, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command, argument_type, global_options, make_parser
+from dkronpy.cli.base.parser import CommandParser, argument_type, global_options
 from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
 from dkronpy.core.options.checks import CheckStatus, worst_status
@@ -49,19 +49,20 @@ _CLUSTER_LABEL: Final = "cluster"
 _MAX_OUTPUT_BYTES: Final = 3000
 
 
-def add_commands(commands: Subcommands) -> None:
-    examples = ["dkron check backup --warning 26h --critical 50h", "dkron check"]
-    _add_options(add_command(commands, "check", run_check, _HELP_SUMMARY, details=_HELP_DETAILS, examples=examples))
+def add_commands(commands: CommandParser) -> None:
+    check = commands.add_command("check", run_check, _HELP_SUMMARY)
+    check.examples = ["dkron check backup --warning 26h --critical 50h", "dkron check"]
+    _describe_command(check)
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run `check_dkron`, and return its Nagios exit code."""
     prepare_streams()
-    parser = make_parser("check_dkron", _HELP_SUMMARY, _HELP_DETAILS, parents=[global_options()])
-    _add_options(parser)
+    parser = CommandParser("check_dkron", _HELP_SUMMARY, parents=[global_options()])
+    _describe_command(parser)
     try:
         arguments = parser.parse_args(argv)
-        with CommandContext.from_arguments(arguments) as context:
+        with CommandContext(arguments) as context:
             return run_check(context, arguments)
     except SystemExit as end:
         # argparse exits with 2 for invalid options, which Nagios would read as critical.
@@ -71,7 +72,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         return CheckStatus.UNKNOWN.code
 
 
-def _add_options(parser: argparse.ArgumentParser) -> None:
+def _describe_command(parser: CommandParser) -> None:
+    parser.details = _HELP_DETAILS
     parser.add_argument("job", metavar="JOB", nargs="?")
     for option, name, about in (("-w", "--warning", "warning"), ("-c", "--critical", "critical")):
         help = f"{about} if the result is older than this, such as 26h"
@@ -117,10 +119,9 @@ def _check_job(context: CommandContext, arguments: argparse.Namespace) -> int:
     try:
         job = context.client.job(arguments.job)
         query = {"status": _ENDED_STATES, "output_size_limit": str(_MAX_OUTPUT_BYTES)}
+        runs = context.client.executions(arguments.job, query, limit=50)
         # Attempt 0 is a record of a run that never started, such as a skipped one.
-        newest = next(
-            (run for run in context.client.executions(arguments.job, query, limit=50) if run["attempt"]), None
-        )
+        newest = next((run for run in runs if run["attempt"]), None)
         alarms: list[str] = context.client.health()[1].get("alarms", [])
     except (ClientError, CommandError) as error:
         return _report(context, CheckStatus.UNKNOWN, arguments.job, sanitize(str(error)))
@@ -140,8 +141,7 @@ def _check_job(context: CommandContext, arguments: argparse.Namespace) -> int:
 
 
 def _find_ongoing_problem(job: Job) -> tuple[CheckStatus, str]:
-    """Return the status that a broken parent job or an ongoing outage implies, and a remark to append to the
-    message."""
+    """Return the status that a broken parent job or an ongoing outage implies, and a remark for the message."""
     if blockers := job.get("blocked_by"):
         return CheckStatus.CRITICAL, f", blocked by {sanitize(', '.join(blockers))}"
     if outage := job.get("outage"):
@@ -153,9 +153,8 @@ def _find_ongoing_problem(job: Job) -> tuple[CheckStatus, str]:
 def _report_run(
     context: CommandContext, job: Job, newest: Execution, arguments: argparse.Namespace, alarm_remark: str
 ) -> int:
-    now = context.now
-    finished = datetime.fromisoformat(newest["finished_at"]) if newest["finished_at"] else now
-    age = max((now - finished).total_seconds(), 0.0)
+    finished = datetime.fromisoformat(newest["finished_at"]) if newest["finished_at"] else context.now
+    age = max((context.now - finished).total_seconds(), 0.0)
     result = CheckStatus(job.get("check") or _CHECK_STATUS_BY_JOB_STATUS.get(job["status"], CheckStatus.UNKNOWN))
     missed = job.get("last_missed")
     overdue = missed is not None and datetime.fromisoformat(missed) > finished
@@ -168,19 +167,15 @@ def _report_run(
         outdated = job.get("check") and problem_status is CheckStatus.CRITICAL
         result = worst_status((result, CheckStatus.UNKNOWN if outdated else problem_status))
         remark = problem_remark
-    age_statuses = [
-        status
-        for status, limit in ((CheckStatus.WARNING, arguments.warning), (CheckStatus.CRITICAL, arguments.critical))
-        if limit is not None and age > limit
-    ]
+    age_limits = {CheckStatus.WARNING: arguments.warning, CheckStatus.CRITICAL: arguments.critical}
+    age_statuses = [status for status, limit in age_limits.items() if limit is not None and age > limit]
     late = ", too long ago" if age_statuses else ""
     disabled = ", job is disabled" if job["disabled"] else ""
     first, _, rest = newest["output"].replace("\r", "").partition("\n")
     text, _, plugin_data = first.partition("|")
     plugin_text = f": {sanitize(text.strip())}" if job.get("check") and text.strip() else ""
-    message = (
-        f"{newest['state']} {format_approximate_duration(age)} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
-    )
+    ago = format_approximate_duration(age)
+    message = f"{newest['state']} {ago} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
     data = _format_performance_data(newest, age, arguments, plugin_data)
     return _report(context, worst_status((result, *age_statuses)), job["name"], message, data, rest)
 
@@ -189,14 +184,14 @@ def _format_performance_data(newest: Execution, age: float, arguments: argparse.
     """Return the run's metrics as Nagios performance data, followed by the data that the job's own plugin printed."""
     limits = ";".join("" if limit is None else f"{limit:g}" for limit in (arguments.warning, arguments.critical))
     data = [f"age={age:.0f}s;{limits};0"]
-    started = newest["started_at"]
-    finished = newest["finished_at"]
-    if started and finished:
-        took = datetime.fromisoformat(finished) - datetime.fromisoformat(started)
+    if newest["started_at"] and newest["finished_at"]:
+        took = datetime.fromisoformat(newest["finished_at"]) - datetime.fromisoformat(newest["started_at"])
         data.append(f"duration={took.total_seconds():.3f}s;;;0")
     if newest["exit_code"] is not None:
         data.append(f"exit_code={newest['exit_code']}")
-    return " ".join([*data, *([sanitize(plugin_data.strip())] if newest.get("check") and plugin_data.strip() else [])])
+    if newest.get("check") and plugin_data.strip():
+        data.append(sanitize(plugin_data.strip()))
+    return " ".join(data)
 
 
 def _report(

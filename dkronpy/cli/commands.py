@@ -7,17 +7,11 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from importlib import import_module
+from itertools import pairwise
 from typing import Final
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import (
-    EXIT_CODES_HELP,
-    CommandParser,
-    add_command,
-    add_subcommands,
-    global_options,
-    make_parser,
-)
+from dkronpy.cli.base.parser import EXIT_CODES_HELP, CommandParser, global_options, print_help
 from dkronpy.cli.tools import format_version
 
 COMMAND_MODULES_BY_SECTION: Final = {
@@ -75,13 +69,7 @@ COMMAND_MODULES_BY_SECTION: Final = {
         "report": "runs.report",
         "exporter": "cluster.exporter",
     },
-    "tools": {
-        "check": "check",
-        "shell": "shell",
-        "completion": "completion",
-        "version": "tools",
-        "help": "",
-    },
+    "tools": {"check": "check", "shell": "shell", "completion": "completion", "version": "tools", "help": ""},
 }
 """The module of each command, below `dkronpy.cli`, grouped as in `dkron --help`. Each defines `add_commands`."""
 _MODULES: Final = {name: module for section in COMMAND_MODULES_BY_SECTION.values() for name, module in section.items()}
@@ -102,34 +90,30 @@ _JOB_SUBCOMMAND_MODULES: Final = (
 
 def build_parser(name: str = "", subcommand: str = "", *_: str) -> CommandParser:
     """Build a parser for the command `name`. If there is no such command, build the parser for all commands."""
-    parser = make_parser("dkron", "a cluster-wide cron that never loses a run", parents=[global_options()])
+    parser = CommandParser("dkron", "a cluster-wide cron that never loses a run", parents=[global_options()])
     parser.epilog = f"If the server requires a token, set DKRON_API_TOKEN.\n\n{EXIT_CODES_HELP}"
     parser.sections = COMMAND_MODULES_BY_SECTION
     parser.add_argument(
         "-v", "--version", action="version", version=format_version(), help="print the version and exit"
     )
-    commands = add_subcommands(parser)
+    parser.set_defaults(run=print_help)
     module = _MODULES.get(name)
     for module_name in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
-        import_module(f"dkronpy.cli.{module_name}").add_commands(commands)
-    job = commands.choices["job"].commands if "job" in commands.choices else None
-    if job and subcommand not in job.choices:
+        import_module(f"dkronpy.cli.{module_name}").add_commands(parser)
+    job = parser.subcommands.get("job")
+    if job and subcommand not in job.subcommands:
         for module_name in _JOB_SUBCOMMAND_MODULES:
             import_module(f"dkronpy.cli.{module_name}").add_commands_to(job)
-    command = add_command(commands, "help", show_help, "show the help of a command", examples=["dkron help job run"])
+    command = parser.add_command("help", show_help, "show the help of a command")
+    command.examples = ["dkron help job run"]
     command.add_argument("words", metavar="COMMAND", nargs="*")
     return parser
 
 
 def find_positional_words(argv: Sequence[str]) -> list[str]:
-    """Return the arguments that remain without options and the values of global options. The first names the
-    command."""
+    """Return the arguments without options and the values of global options. The first names the command."""
     global_flags = global_options()._option_string_actions  # all of them take a value
-    return [
-        word
-        for before, word in zip(("", *argv), argv, strict=False)
-        if before not in global_flags and not word.startswith("-")
-    ]
+    return [word for before, word in pairwise(["", *argv]) if before not in global_flags and not word.startswith("-")]
 
 
 def show_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:

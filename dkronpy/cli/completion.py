@@ -8,23 +8,18 @@ from argparse import Namespace
 from typing import Final
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 
 SHELLS: Final = ("bash", "zsh", "fish")
 
 
-def add_commands(commands: Subcommands) -> None:
-    completion = add_command(
-        commands,
-        "completion",
-        print_completion,
-        "print a completion script for a shell",
-        examples=[
-            "dkron completion bash > /etc/bash_completion.d/dkron",
-            "echo 'source <(dkron completion zsh)' >> ~/.zshrc",
-            "dkron completion fish > ~/.config/fish/completions/dkron.fish",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    completion = commands.add_command("completion", print_completion, "print a completion script for a shell")
+    completion.examples = [
+        "dkron completion bash > /etc/bash_completion.d/dkron",
+        "echo 'source <(dkron completion zsh)' >> ~/.zshrc",
+        "dkron completion fish > ~/.config/fish/completions/dkron.fish",
+    ]
     completion.add_argument("shell", choices=SHELLS)
 
 

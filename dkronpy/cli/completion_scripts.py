@@ -1,5 +1,4 @@
-"""Generates the bash, zsh and fish scripts that `dkron completion` prints, from the argparse parsers of all
-commands."""
+"""Generates the bash, zsh and fish scripts of `dkron completion` from the argparse parsers of all commands."""
 
 from __future__ import annotations
 
@@ -63,38 +62,23 @@ class CommandSyntax(NamedTuple):
 
 def walk_commands(parser: CommandParser, path: tuple[str, ...] = ()) -> Iterator[CommandSyntax]:
     """Yield the syntax of this parser's command, and then that of all its subcommands, recursively."""
-    actions = (
-        parser.build_help_parser() if parser.build_help_parser else parser
-    )._actions  # argparse has no public way to read them
-    subparsers = parser.commands.choices if parser.commands else {}
-    choices = parser.commands._get_subactions() if parser.commands else []
-    summary = {choice.dest: choice.help or "" for choice in choices}
+    help_parser = parser.build_help_parser() if parser.build_help_parser else parser
+    actions = help_parser._actions  # argparse has no public way to read them
     arguments = [action for action in actions if not action.option_strings and action.nargs != argparse.PARSER]
     yield CommandSyntax(
         path,
-        # An alias has no summary of its own, so it gets the summary of the command that it stands for.
-        tuple((name, summary.get(name) or summary[_split_prog(command)[-1]]) for name, command in subparsers.items()),
-        tuple(
-            OptionSyntax(
-                tuple(action.option_strings), _get_help(action), action.nargs != 0, _get_values(parser, action)
-            )
-            for action in actions
-            if action.option_strings
-        ),
+        tuple((name, command.summary) for name, command in parser.subcommands.items()),
+        tuple(_describe_option(parser, action) for action in actions if action.option_strings),
         tuple(_get_values(parser, action) for action in arguments),
         any(action.nargs in ("*", "+") for action in arguments),
     )
-    for name, command in subparsers.items():
+    for name, command in parser.subcommands.items():
         yield from walk_commands(command, (*path, name))
 
 
-def _split_prog(parser: CommandParser) -> list[str]:
-    """Return the words of a command after `dkron`. For an alias, return those of the real command."""
-    return parser.prog.split()[1:]
-
-
-def _get_help(action: argparse.Action) -> str:
-    return "" if action.help in (None, argparse.SUPPRESS) else action.help.replace("%%", "%")
+def _describe_option(parser: CommandParser, action: argparse.Action) -> OptionSyntax:
+    summary = "" if action.help in (None, argparse.SUPPRESS) else action.help.replace("%%", "%")
+    return OptionSyntax(tuple(action.option_strings), summary, action.nargs != 0, _get_values(parser, action))
 
 
 def _get_values(parser: CommandParser, action: argparse.Action) -> CompletionValues:
@@ -102,7 +86,7 @@ def _get_values(parser: CommandParser, action: argparse.Action) -> CompletionVal
         return tuple(map(str, action.choices))
     name = action.metavar if isinstance(action.metavar, str) else ""
     if name in ("ID", "RUN"):
-        return _ID_VALUES_BY_COMMAND.get(_split_prog(parser)[0])
+        return _ID_VALUES_BY_COMMAND.get(parser.prog.split()[1])  # `prog` has the real command, also for an alias
     return _VALUES_BY_METAVAR.get(name)
 
 
@@ -214,9 +198,8 @@ def _format_path(syntax: CommandSyntax) -> str:
 
 
 def _list_options_with_values(commands: Iterable[CommandSyntax]) -> list[str]:
-    return sorted(
-        {name for syntax in commands for option in syntax.options if option.takes_value for name in option.names}
-    )
+    options = (option for syntax in commands for option in syntax.options if option.takes_value)
+    return sorted({name for option in options for name in option.names})
 
 
 def _render_bash_values(values: CompletionValues) -> str:

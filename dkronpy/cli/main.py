@@ -18,7 +18,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         command_line = sys.argv[1:] if argv is None else argv
         arguments = build_parser(*find_positional_words(command_line)).parse_args(command_line)
-        with CommandContext.from_arguments(arguments) as context:
+        with CommandContext(arguments) as context:
             try:
                 code: int = arguments.run(context, arguments) or ExitCode.OK
                 context.output.flush()
@@ -39,11 +39,9 @@ def main(argv: Sequence[str] | None = None) -> int:
         code = ExitCode.INTERRUPTED
     except StdoutError as error:
         discard_output()
-        code = (
-            ExitCode.PIPE
-            if isinstance(error.__cause__, BrokenPipeError)
-            else _print_error(str(error), (), ExitCode.FAILED)
-        )
+        if isinstance(error.__cause__, BrokenPipeError):
+            return ExitCode.PIPE
+        code = _print_error(str(error), (), ExitCode.FAILED)
     return code
 
 
@@ -62,10 +60,10 @@ def _report_error(error: CommandError | ClientError) -> ExitCode:
             ]
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")
+            if isinstance(error, Unavailable):
+                return _print_error(message, notes + hints, ExitCode.UNREACHABLE)
             code = ExitCode.NOT_FOUND if isinstance(error, NotFound) else ExitCode.FAILED
-            return _print_error(
-                message, notes + hints, ExitCode.UNREACHABLE if isinstance(error, Unavailable) else code
-            )
+            return _print_error(message, notes + hints, code)
         case Untrusted():
             return _print_error(str(error), (), ExitCode.UNREACHABLE)
         case _:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 from argparse import Namespace
 from typing import Any
 
+from dkronpy import __version__
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 
 _BANNER = """\
 dkronpy {version}, Python {python}, server {url}
@@ -16,14 +18,9 @@ dkronpy {version}, Python {python}, server {url}
 For more, type help(client). To exit, press Ctrl-D."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    shell = add_command(
-        commands,
-        "shell",
-        open_shell,
-        "start an interactive Python with a client of the server",
-        examples=["dkron shell", "dkron shell -c 'print(len(client.jobs()))'"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    shell = commands.add_command("shell", open_shell, "start an interactive Python with a client of the server")
+    shell.examples = ["dkron shell", "dkron shell -c 'print(len(client.jobs()))'"]
     shell.add_argument("-c", dest="code", metavar="CODE", help="run this code and exit")
 
 
@@ -33,9 +30,6 @@ def open_shell(context: CommandContext, arguments: Namespace) -> None:
         exec(compile(arguments.code, "<command line>", "exec"), namespace)  # like `python -c`
         return
     import code
-    import sys
-
-    from dkronpy import __version__
 
     _enable_completion(namespace)
     python = ".".join(map(str, sys.version_info[:3]))

@@ -6,23 +6,18 @@ from argparse import Namespace
 
 from dkronpy import __version__
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 
 KEY_BYTES = 16
 GOSSIP_PROTOCOL_VERSION = 5
 OLDEST_GOSSIP_PROTOCOL_VERSION = 2
 
 
-def add_commands(commands: Subcommands) -> None:
-    add_command(
-        commands,
-        "keygen",
-        generate_key,
-        "generate a key for --encrypt",
-        details="Give every node of the cluster the same key. It encrypts gossip and authenticates nodes.",
-        examples=["DKRON_ENCRYPT=$(dkron keygen) dkron agent --server --bind-addr 0.0.0.0"],
-    )
-    add_command(commands, "version", show_version, "print the version and the supported gossip protocols")
+def add_commands(commands: CommandParser) -> None:
+    keygen = commands.add_command("keygen", generate_key, "generate a key for --encrypt")
+    keygen.details = "Give every node of the cluster the same key. It encrypts gossip and authenticates nodes."
+    keygen.examples = ["DKRON_ENCRYPT=$(dkron keygen) dkron agent --server --bind-addr 0.0.0.0"]
+    commands.add_command("version", show_version, "print the version and the supported gossip protocols")
 
 
 def generate_key(context: CommandContext, _arguments: Namespace) -> None:
@@ -45,4 +40,5 @@ def show_version(context: CommandContext, _arguments: Namespace) -> None:
 
 def format_version() -> str:
     """Return the version in the words of Dkron, the scheduler that dkronpy is compatible with."""
-    return f"Dkron {__version__}\nAgent Protocol: {GOSSIP_PROTOCOL_VERSION} (Understands back to: {OLDEST_GOSSIP_PROTOCOL_VERSION})"
+    protocols = f"{GOSSIP_PROTOCOL_VERSION} (Understands back to: {OLDEST_GOSSIP_PROTOCOL_VERSION})"
+    return f"Dkron {__version__}\nAgent Protocol: {protocols}"

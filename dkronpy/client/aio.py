@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import quote
 
@@ -13,8 +14,6 @@ from dkronpy.client.transport import Waiting
 from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Mapping, Sequence
-
     from dkronpy.client import shapes
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 _RETRY_DELAYS_SECONDS: Final = (0.1, 1.0, 2.0)
@@ -231,8 +230,7 @@ class AsyncClient:
         return await self._request("DELETE", f"{_job_path(name)}/switch")
 
     async def graph(self, name: str | None = None) -> list[shapes.GraphJob]:
-        """Return the jobs that have parents or dependents. With a name, return only that job and those connected with
-        it."""
+        """Return the jobs that have parents or dependents, or only the named job and the jobs connected with it."""
         path = f"{_job_path(name)}/graph" if name else "/v1/graph"
         return (await self._request("GET", path))["jobs"]
 
@@ -457,8 +455,7 @@ class AsyncClient:
         return await self._request("POST", f"/v1/channels/{_escape(name)}/test")
 
     async def notifications(self, query: Mapping[str, str] | None = None) -> list[shapes.Notification]:
-        """Return the latest notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and
-        `limit`."""
+        """Return notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and `limit`."""
         return await self._request("GET", "/v1/notifications", query=query)
 
     async def silences(self, job: str = "") -> list[shapes.Silence]:
@@ -669,8 +666,7 @@ class AsyncClient:
         return await self._request("POST", "/v1/drill", body=body)
 
     async def drill_result(self) -> shapes.DrillResult | None:
-        """Return the drill's result, or None while it runs. Afterwards, delete the job that the drill's `probe`
-        names."""
+        """Return the drill's result, or None while it runs. Afterwards, delete the job named in the drill's `probe`."""
         return await self._request("GET", "/v1/drill")
 
     async def node_impact(self, node: str, *, limit: int = 100) -> shapes.NodeImpact:

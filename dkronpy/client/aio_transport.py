@@ -1,24 +1,18 @@
-"""Sends the HTTP requests of `AsyncClient` with aiohttp. It mirrors `transport.py`, which serves the blocking
-client."""
+"""Sends the HTTP requests of `AsyncClient` with aiohttp. It mirrors `transport.py`, which serves `Client`."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
+from aiohttp import ClientError, ClientResponse, ClientSession, ClientTimeout, TCPConnector
 
 from dkronpy.client.tls import context
 from dkronpy.client.transport import EventParser, check, checked_url, decode_response, headers_for, unreachable
+from dkronpy.client.values import Certificates
 from dkronpy.util.tls.outgoing import reloading_context
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Mapping, Sequence
-
-    from aiohttp import ClientResponse
-
-    from dkronpy.client.values import Certificates
 
 _CONNECTION_ERRORS: Final = (ClientError, OSError, asyncio.TimeoutError, UnicodeError, ValueError)
 """aiohttp raises these if no complete response arrives. ValueError means a bad host name or an overlong line."""
@@ -70,11 +64,8 @@ class AsyncTransport:
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
         self.stale_since = response.headers.get("X-Stale-Since")
-        return (
-            decode_response(self.url, response.status, response.reason, content, fine),
-            response.headers,
-            response.status,
-        )
+        result = decode_response(self.url, response.status, response.reason, content, fine)
+        return result, response.headers, response.status
 
     @asynccontextmanager
     async def stream(self, path: str, query: Mapping[str, str], accept: str) -> AsyncGenerator[AsyncStream]:

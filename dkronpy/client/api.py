@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import quote
 
@@ -14,8 +15,6 @@ from dkronpy.client.transport import Transport, Waiting
 from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
     from dkronpy.client import shapes
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -235,8 +234,7 @@ class Client:
         return self._request("DELETE", f"{_job_path(name)}/switch")
 
     def graph(self, name: str | None = None) -> list[shapes.GraphJob]:
-        """Return the jobs that have parents or dependents. With a name, return only that job and those connected with
-        it."""
+        """Return the jobs that have parents or dependents, or only the named job and the jobs connected with it."""
         path = f"{_job_path(name)}/graph" if name else "/v1/graph"
         return self._request("GET", path)["jobs"]
 
@@ -461,8 +459,7 @@ class Client:
         return self._request("POST", f"/v1/channels/{_escape(name)}/test")
 
     def notifications(self, query: Mapping[str, str] | None = None) -> list[shapes.Notification]:
-        """Return the latest notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and
-        `limit`."""
+        """Return notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and `limit`."""
         return self._request("GET", "/v1/notifications", query=query)
 
     def silences(self, job: str = "") -> list[shapes.Silence]:
@@ -667,8 +664,7 @@ class Client:
         return self._request("POST", "/v1/drill", body=body)
 
     def drill_result(self) -> shapes.DrillResult | None:
-        """Return the drill's result, or None while it runs. Afterwards, delete the job that the drill's `probe`
-        names."""
+        """Return the drill's result, or None while it runs. Afterwards, delete the job named in the drill's `probe`."""
         return self._request("GET", "/v1/drill")
 
     def node_impact(self, node: str, *, limit: int = 100) -> shapes.NodeImpact:

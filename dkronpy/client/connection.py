@@ -5,17 +5,15 @@ from __future__ import annotations
 
 import io
 import socket
+from collections.abc import Mapping
+from io import BufferedReader
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from dkronpy.client.values import Certificates
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from io import BufferedReader
-
     from _typeshed import WriteableBuffer as Buffer
-
-    from dkronpy.client.values import Certificates
 
 _MAX_LINE_BYTES: Final = 65536
 _MAX_HEADERS: Final = 100

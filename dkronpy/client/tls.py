@@ -1,19 +1,14 @@
-"""Sets up TLS for the clients, and explains its errors. It is only imported for https, because `ssl` is slow to
-load."""
+"""Sets up TLS for the clients, and explains its errors. It is only imported for https, because `ssl` loads slowly."""
 
 from __future__ import annotations
 
 import errno
 import ssl
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import Final
 
-from dkronpy.client.values import Unreachable, Untrusted
+from dkronpy.client.values import Certificates, Unreachable, Untrusted
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableTlsFileError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from dkronpy.client.values import Certificates
 
 _EXPIRED_VERIFY_CODE: Final = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""

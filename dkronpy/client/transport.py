@@ -5,19 +5,15 @@ from __future__ import annotations
 import json
 import re
 import time
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
 from dkronpy import __version__
 from dkronpy.client.connection import BrokenResponse, Connection, Response
-from dkronpy.client.values import REFUSALS, Certificates, FieldError, Refused, Unreachable
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping, Sequence
-
-    from dkronpy.client.values import Unavailable
+from dkronpy.client.values import REFUSALS, Certificates, FieldError, Refused, Unavailable, Unreachable
 
 # ---- Decides how long to wait before asking a server again, and when to give up.
 
@@ -60,8 +56,7 @@ class Waiting:
         return min(pause, remaining)
 
 
-# ---- Sends requests over a persistent connection and reads streamed responses. Knows HTTP and JSON, but not the
-# routes.
+# ---- Sends requests over a persistent connection, and reads streams. Knows HTTP and JSON, but not the routes.
 
 _CHUNK_BYTES: Final = 64 * 1024
 _MAX_ERROR_TEXT_BYTES: Final = 300
@@ -156,11 +151,8 @@ class Transport:
                 raise
             response, content = self._exchange(method, target, data, all_headers)
         self.stale_since = response.headers.get("X-Stale-Since")
-        return (
-            decode_response(self.url, response.status, response.reason, content, fine),
-            response.headers,
-            response.status,
-        )
+        result = decode_response(self.url, response.status, response.reason, content, fine)
+        return result, response.headers, response.status
 
     @contextmanager
     def stream(self, path: str, query: Mapping[str, str], accept: str) -> Generator[Stream]:
@@ -224,7 +216,9 @@ class EventParser:
     """Parses server-sent events line by line."""
 
     def __init__(self) -> None:
-        self._event, self._data, self._id = "message", list[str](), ""
+        self._event = "message"
+        self._data: list[str] = []
+        self._id = ""
 
     def feed(self, line: bytes) -> tuple[str, str, str] | None:
         """Return the event (its name, data, id) that this line completes, if any."""
@@ -239,7 +233,8 @@ class EventParser:
                 self._data.append(value)
             case "" if not value and self._data:
                 event = self._event, "\n".join(self._data), self._id
-                self._event, self._data = "message", list[str]()
+                self._event = "message"
+                self._data = []
                 return event
             case _:
                 pass

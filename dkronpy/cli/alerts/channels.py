@@ -12,15 +12,14 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import add_silence_commands
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.files import display_name, read_input_file
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs
 from dkronpy.cli.base.parser import (
-    Subcommands,
-    add_command,
+    CommandParser,
+    add_count,
     add_escalation_options,
-    add_group,
-    add_pair_option,
+    add_pairs,
     add_repeatable,
     parse_count,
     parse_pair,
@@ -67,8 +66,7 @@ _CLEARABLE_FIELDS: Final[dict[str, tuple[str, Any]]] = {
 }
 """For each choice of --clear: the path of the field, and its empty value."""
 _EXPLICIT_DEFAULT_KINDS: Final = ("mail", "webhook", "apprise", "notifier")
-"""A cluster's first channel normally becomes a default channel. These kinds don't, because older scripts rely on
-that."""
+"""A cluster's first channel becomes a default channel, except for these kinds: older scripts rely on that."""
 _QUIET_PATTERN: Final = re.compile(r"(?:([A-Za-z,-]+) +)?(\d\d?):(\d\d) *[-–] *(\d\d?):(\d\d)(?: +([A-Za-z][\w+/-]*))?")
 _MINUTES_PER_DAY: Final = 24 * 60
 _HELP_DETAILS: Final = """\
@@ -85,28 +83,23 @@ of these conditions are reported to the channel. For several such rules, use
 `dkron apply`. Jobs can also name their channels themselves, in notify."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "channel", "manage channels: where notifications go")
-    add_command(group, "list", list_channels, "list the channels")
-    show = add_command(group, "show", show_channel, "show a channel without its secrets")
-    change = add_command(
-        group,
-        "set",
-        set_channel,
-        "create or change a channel",
-        details=_HELP_DETAILS,
-        examples=[
-            "dkron channel set ops --slack @slack.url --default",
-            "dkron channel set pager --pagerduty @pagerduty.key --receives urgent",
-            "dkron channel set ops --quiet '22:00-07:00 Europe/Berlin' --escalate-to boss",
-            "dkron channel set dba --mail dba@example.com --host smtp.example.com --job 'db-*'",
-            "dkron channel set dba --username dkron --password @smtp.password",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("channel", "manage channels: where notifications go")
+    group.add_command("list", list_channels, "list the channels")
+    show = group.add_command("show", show_channel, "show a channel without its secrets")
+    change = group.add_command("set", set_channel, "create or change a channel")
+    change.details = _HELP_DETAILS
+    change.examples = [
+        "dkron channel set ops --slack @slack.url --default",
+        "dkron channel set pager --pagerduty @pagerduty.key --receives urgent",
+        "dkron channel set ops --quiet '22:00-07:00 Europe/Berlin' --escalate-to boss",
+        "dkron channel set dba --mail dba@example.com --host smtp.example.com --job 'db-*'",
+        "dkron channel set dba --username dkron --password @smtp.password",
+    ]
     change.usage = "%(prog)s CHANNEL [WHERE TO] [OPTIONS]"
     _add_set_options(change)
-    delete = add_command(group, "delete", delete_channel, "delete a channel that no job or other channel names")
-    test = add_command(group, "test", test_channel, "send a test message to a channel")
+    delete = group.add_command("delete", delete_channel, "delete a channel that no job or other channel names")
+    test = group.add_command("test", test_channel, "send a test message to a channel")
     for command in (show, change, delete, test):
         command.add_argument("channel", metavar="CHANNEL")
     add_silence_commands(group, "channel")
@@ -124,14 +117,12 @@ def _add_set_options(change: ArgumentParser) -> None:
         "--receives", choices=[*_RECEIVES_LABELS], help="these jobs and alarms, also if they have other channels"
     )
     jobs.add_argument(
-        "--default",
-        action=BooleanOptionalAction,
-        help="the cluster, and jobs that have no other channel",
+        "--default", action=BooleanOptionalAction, help="the cluster, and jobs that have no other channel"
     )
     jobs.add_argument("--cluster", action=BooleanOptionalAction, help="faults of the cluster")
     add_repeatable(jobs, "--job", "JOB", "this job; * stands for any text")
-    add_pair_option(jobs, "--tag", "jobs with this tag")
-    add_pair_option(jobs, "--metadata", "jobs with this metadata")
+    add_pairs(jobs, "--tag", "jobs with this tag")
+    add_pairs(jobs, "--metadata", "jobs with this metadata")
     add_repeatable(jobs, "--group", "GROUP", "jobs of this concurrency group")
     jobs.add_argument("--owner", metavar="OWNER", help="jobs of this owner")
     timing = change.add_argument_group("when")
@@ -143,12 +134,7 @@ def _add_set_options(change: ArgumentParser) -> None:
         "(default zone: servers')",
         type=parse_quiet_time,
     )
-    timing.add_argument(
-        "--limit",
-        type=parse_count,
-        metavar="NUMBER",
-        help="the most messages in an hour for each owner, besides urgent ones",
-    )
+    add_count(timing, "--limit", "NUMBER", "the most messages in an hour for each owner, besides urgent ones")
     add_escalation_options(timing)
     change.add_argument("--description", metavar="TEXT")
     change.add_argument("--clear", action="append", default=[], choices=[*_CLEARABLE_FIELDS], help="repeatable")
@@ -156,21 +142,10 @@ def _add_set_options(change: ArgumentParser) -> None:
 
 def _add_input(group: _ActionsContainer, input: ChannelInput, notice: str = "") -> None:
     remark, parsing = _PARSING_BY_INPUT_TYPE.get(input.type, ("", {}))
-    help_parts = (
-        input.help,
-        input.default and f"default: {input.default}",
-        "secret" if input.secret else "",
-        remark,
-        notice,
-    )
-    group.add_argument(
-        input.flag,
-        dest=input.path,
-        metavar=input.metavar,
-        choices=[*input.choices] or None,
-        help="; ".join(filter(None, help_parts)),
-        **parsing,
-    )
+    default = input.default and f"default: {input.default}"
+    help = "; ".join(filter(None, (input.help, default, "secret" if input.secret else "", remark, notice)))
+    choices = [*input.choices] or None
+    group.add_argument(input.flag, dest=input.path, metavar=input.metavar, choices=choices, help=help, **parsing)
 
 
 def parse_quiet_time(text: str) -> dict[str, str]:
@@ -188,19 +163,14 @@ def parse_quiet_time(text: str) -> dict[str, str]:
 
 
 _LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("TYPE", "type"),
-        Column("TARGET", "target"),
-        Column("MESSAGES ABOUT", lambda channel: _describe_subscriptions(channel)),
-        Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", drop_rank=1, style="red"),
-        Column("DESCRIPTION", "description", drop_rank=2),
-    ),
-    (
-        "name", "type", "target", "default", "cluster", "rules", "quiet", "limit", "fault", "description", "unused",
-        "receives",
-    ),
-)  # fmt: skip
+    Column("NAME", "name", keep_whole=True),
+    Column("TYPE", "type"),
+    Column("TARGET", "target"),
+    Column("MESSAGES ABOUT", lambda channel: _describe_subscriptions(channel)),
+    Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", drop_rank=1, style="red"),
+    Column("DESCRIPTION", "description", drop_rank=2),
+    keys="name type target default cluster rules quiet limit fault description unused receives",
+)
 
 
 def list_channels(context: CommandContext, _arguments: Namespace) -> None:
@@ -229,28 +199,25 @@ def show_channel(context: CommandContext, arguments: Namespace) -> None:
     channel = context.client.channel(arguments.channel)
     context.output.print_details(
         channel,
-        [
-            Detail("Channel", channel["name"]),
-            Detail("Description", channel["description"]),
-            Detail("Type", channel["type"]),
-            Detail("Target", channel["target"]),
-            *_describe_inputs(channel),
-            Detail("Secrets", ", ".join(channel["secrets"])),
-            Detail("Messages about", _describe_subscriptions(channel, "\n")),
-            Detail("Quiet", "\n".join(format_blackout(blackout) for blackout in channel["quiet"])),
-            Detail("Limit", f"{channel['limit']} messages an hour for each owner"),
-            Detail("Escalates", format_escalation(channel.get("escalate"))),
-            Detail("Changed", f"{format_time(channel['updated_at'])} by {channel['updated_by']}"),
-            Detail("Fault", channel["fault"], "red"),
-            Detail("Not used", channel.get("unused", ""), "yellow"),
-            Detail("Notice", _get_kind_notice(channel), "yellow"),
-        ],
+        Detail("Channel", channel["name"]),
+        Detail("Description", channel["description"]),
+        Detail("Type", channel["type"]),
+        Detail("Target", channel["target"]),
+        *_describe_inputs(channel),
+        Detail("Secrets", ", ".join(channel["secrets"])),
+        Detail("Messages about", _describe_subscriptions(channel, "\n")),
+        Detail("Quiet", "\n".join(format_blackout(blackout) for blackout in channel["quiet"])),
+        Detail("Limit", f"{channel['limit']} messages an hour for each owner"),
+        Detail("Escalates", format_escalation(channel.get("escalate"))),
+        Detail("Changed", f"{format_time(channel['updated_at'])} by {channel['updated_by']}"),
+        Detail("Fault", channel["fault"], "red"),
+        Detail("Not used", channel.get("unused", ""), "yellow"),
+        Detail("Notice", _get_kind_notice(channel), "yellow"),
     )
 
 
 def _describe_inputs(channel: Channel) -> Iterator[Detail]:
-    """Yield the channel's settings except its destination and secrets; nothing for a kind that only the server
-    knows."""
+    """Yield the channel's settings except its destination and secrets; nothing if only the server knows its kind."""
     kind = CHANNEL_KINDS.get(channel["type"])
     for input in kind.inputs[1:] if kind else ():
         if not input.secret:
@@ -308,16 +275,13 @@ def _is_default_candidate(channel: dict[str, Any]) -> bool:
 
 def _apply_options(context: CommandContext, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
     """Return a copy of the stored channel `old` with the changes that the options ask for. Raises CommandError."""
-    given = {
-        path: value for path in (*_INPUTS_BY_FIELD, *_COMMON_FIELDS) if (value := getattr(arguments, path)) is not None
-    }
+    options = vars(arguments)
+    given = {path: options[path] for path in (*_INPUTS_BY_FIELD, *_COMMON_FIELDS) if options[path] is not None}
     cleared = dict(_CLEARABLE_FIELDS[choice] for choice in arguments.clear)
     kind = next((name for name, kind in CHANNEL_KINDS.items() if kind.inputs[0].path in given), old.get("type", ""))
     for path, (input_kind, input) in _INPUTS_BY_FIELD.items():
         if input_kind != kind and path in given | cleared:
-            raise CommandError(
-                f"{input.flag} is only for channels with {CHANNEL_KINDS[input_kind].inputs[0].flag}", ExitCode.USAGE
-            )
+            raise UsageError(f"{input.flag} is only for channels with {CHANNEL_KINDS[input_kind].inputs[0].flag}")
         if path in given and input.type == "options":
             given[path] = _merge_notifier_options(context, old, arguments)
         elif path in given:
@@ -325,19 +289,16 @@ def _apply_options(context: CommandContext, old: dict[str, Any], arguments: Name
     escalation = {"escalate.to": arguments.escalate_to, "escalate.after": arguments.escalate_after}
     given |= {path: value for path, value in escalation.items() if value is not None}
     if arguments.escalate_after and not (arguments.escalate_to or old.get("escalate")):
-        raise CommandError("--escalate-after needs --escalate-to, which says who is told", ExitCode.USAGE)
-    rule = {field: value for option, field in _RULE_FIELDS.items() if (value := getattr(arguments, option))}
+        raise UsageError("--escalate-after needs --escalate-to, which says who is told")
+    rule = {field: options[option] for option, field in _RULE_FIELDS.items() if options[option]}
     if rule:
-        given["rules"] = [
-            {field: dict(value) if field in ("tags", "metadata") else value for field, value in rule.items()}
-        ]
+        given["rules"] = [rule | {field: dict(rule[field]) for field in ("tags", "metadata") if field in rule}]
 
     new = {**old}
     if kind != old.get("type"):
         # The kind changes, so the settings of the previous kind must go.
-        new = {field: value for field, value in old.items() if field not in _INPUTS_BY_FIELD} | dict.fromkeys(
-            CHANNEL_KINDS
-        )
+        new = {field: value for field, value in old.items() if field not in _INPUTS_BY_FIELD}
+        new |= dict.fromkeys(CHANNEL_KINDS)
     for path, value in (given | cleared).items():
         outer, _, field = path.partition(".")
         new[outer] = {**(new.get(outer) or {}), field: value} if field else value
@@ -349,9 +310,7 @@ def _merge_notifier_options(context: CommandContext, old: dict[str, Any], argume
     name = arguments.notifier or old.get("notifier", "")
     known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
     secrets = {option["name"] for option in known.get(name, ()) if option["type"] == "secret"}
-    given = {
-        option: _read_secret(text, option) if option in secrets else text for option, text in arguments.notifier_config
-    }
+    given = {key: _read_secret(text, key) if key in secrets else text for key, text in arguments.notifier_config}
     return {**old["notifier_config"], **given} if old.get("notifier") == name else given
 
 
@@ -369,7 +328,7 @@ def _read_secret(text: str, label: str) -> str:
     first, *more = _read_secret_lines(text, label)
     if more:
         name = display_name(text.removeprefix("@"))
-        raise CommandError(f"{name} has several lines: it must contain only the {label}", ExitCode.USAGE)
+        raise UsageError(f"{name} has several lines: it must contain only the {label}")
     return first
 
 
@@ -384,7 +343,7 @@ def _read_secret_lines(text: str, label: str) -> list[str]:
     name = text.removeprefix("@")
     lines = [line for line in read_input_file(name).split("\n") if line.strip()]
     if not lines:
-        raise CommandError(f"{display_name(name)} is empty: it must contain the {label}", ExitCode.USAGE)
+        raise UsageError(f"{display_name(name)} is empty: it must contain the {label}")
     return lines
 
 
@@ -394,21 +353,19 @@ def _read_pairs(input: ChannelInput, given: list[str]) -> dict[str, str]:
         for line in "\n".join(_read_secret_lines(text, input.label.lower())).splitlines():
             name, colon, value = line.partition(":")
             if not colon:
-                raise CommandError(f"{input.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", ExitCode.USAGE)
+                raise UsageError(f"{input.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'")
             values[name.strip()] = value.strip()
     return values
 
 
 def delete_channel(context: CommandContext, arguments: Namespace) -> None:
-    context.output.print_result(
-        context.client.delete_channel(arguments.channel), f"Deleted channel {arguments.channel}."
-    )
+    deleted = context.client.delete_channel(arguments.channel)
+    context.output.print_result(deleted, f"Deleted channel {arguments.channel}.")
 
 
 def test_channel(context: CommandContext, arguments: Namespace) -> None:
-    name = arguments.channel
     try:
-        channel = context.client.test_channel(name)
+        channel = context.client.test_channel(arguments.channel)
     except Unavailable as error:
         # 502 means that the server couldn't deliver the message, so the exit code must not say that the server is down.
         if error.status != 502:

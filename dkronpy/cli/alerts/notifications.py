@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count
+from dkronpy.cli.base.parser import CommandParser, add_count
 from dkronpy.cli.base.terminal import format_time
 
 if TYPE_CHECKING:
@@ -17,34 +17,25 @@ _MAX_NOTIFICATIONS: Final = 500
 """The most notifications that the server returns."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "notification", "show notifications: what was sent to the channels")
-    listing = add_command(
-        group,
-        "list",
-        list_notifications,
-        "list notifications, newest first",
-        examples=["dkron notification list --job backup", "dkron notification list --channel ops --limit 10"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("notification", "show notifications: what was sent to the channels")
+    listing = group.add_command("list", list_notifications, "list notifications, newest first")
+    listing.examples = ["dkron notification list --job backup", "dkron notification list --channel ops --limit 10"]
     listing.add_argument("--job", metavar="JOB", help="only about this job")
     listing.add_argument("--channel", metavar="CHANNEL", help="only to this channel")
-    listing.add_argument(
-        "--limit", metavar="N", type=parse_count, default=100, help="how many; 0 means all (default: 100)"
-    )
-    show = add_command(group, "show", show_notification, "show a notification, and whether it was sent")
+    add_count(listing, "--limit", "N", "how many; 0 means all", default=100)
+    show = group.add_command("show", show_notification, "show a notification, and whether it was sent")
     show.add_argument("id", metavar="ID", help="the id that `dkron notification list` shows")
 
 
 _LISTING = Listing(
-    (
-        Column("ID", "id", keep_whole=True),
-        Column("MADE", lambda notification: format_time(notification["made_at"]), drop_rank=1),
-        Column("CHANNEL", lambda notification: _describe_recipient(notification), keep_whole=True),
-        Column("STATE", "state", style=state_style),
-        Column("TITLE", "title"),
-        Column("ERROR", lambda row: row["error"] or _describe_replaced_channels(row), drop_rank=2, style="red"),
-    ),
-    ("id", "made_at", "channel", "address", "state", "ended_at", "attempts", "title", "error"),
+    Column("ID", "id", keep_whole=True),
+    Column("MADE", lambda notification: format_time(notification["made_at"]), drop_rank=1),
+    Column("CHANNEL", lambda notification: _describe_recipient(notification), keep_whole=True),
+    Column("STATE", "state", style=state_style),
+    Column("TITLE", "title"),
+    Column("ERROR", lambda row: row["error"] or _describe_replaced_channels(row), drop_rank=2, style="red"),
+    keys="id made_at channel address state ended_at attempts title error",
 )
 
 
@@ -55,25 +46,22 @@ def list_notifications(context: CommandContext, arguments: Namespace) -> None:
 
 
 def show_notification(context: CommandContext, arguments: Namespace) -> None:
-    notification_id = arguments.id
     notifications = context.client.notifications({"limit": str(_MAX_NOTIFICATIONS)})
-    notification = next((each for each in notifications if each["id"] == notification_id), None)
+    notification = next((each for each in notifications if each["id"] == arguments.id), None)
     if notification is None:
-        raise CommandError(f"there is no notification {notification_id!r}", ExitCode.NOT_FOUND)
+        raise CommandError(f"there is no notification {arguments.id!r}", ExitCode.NOT_FOUND)
     more = [f"and {notification['more']} more"] if notification["more"] else []
     context.output.print_details(
         notification,
-        [
-            Detail("Notification", notification["id"]),
-            Detail("Title", notification["title"]),
-            Detail("Channel", _describe_recipient(notification)),
-            Detail("Instead of", _describe_replaced_channels(notification), "yellow"),
-            Detail("Made", format_time(notification["made_at"])),
-            Detail("State", _describe_state(notification), state_style(notification["state"])),
-            Detail("Attempts", str(notification["attempts"] or "")),
-            Detail("Error", notification["error"], "red"),
-            Detail("About", "\n".join([*map(_describe_subject, notification["subjects"]), *more])),
-        ],
+        Detail("Notification", notification["id"]),
+        Detail("Title", notification["title"]),
+        Detail("Channel", _describe_recipient(notification)),
+        Detail("Instead of", _describe_replaced_channels(notification), "yellow"),
+        Detail("Made", format_time(notification["made_at"])),
+        Detail("State", _describe_state(notification), state_style(notification["state"])),
+        Detail("Attempts", str(notification["attempts"] or "")),
+        Detail("Error", notification["error"], "red"),
+        Detail("About", "\n".join([*map(_describe_subject, notification["subjects"]), *more])),
     )
 
 

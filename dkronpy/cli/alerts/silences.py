@@ -12,9 +12,9 @@ from datetime import datetime, time, timedelta
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Detail, Listing, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_repeatable, parse_time
 from dkronpy.cli.base.terminal import format_blackout, format_moment, format_relative
 
 if TYPE_CHECKING:
@@ -62,9 +62,8 @@ def describe_silences(silences: Sequence[Silence], now: datetime) -> list[Detail
 
     def line(silence: Silence) -> str:
         why = f": {silence['reason']}" if silence["reason"] else ""
-        return sanitize(
-            f"{_describe_targets(silence)} {_describe_period(silence, now)}, by {silence['created_by']}{why}"
-        )
+        period = _describe_period(silence, now)
+        return sanitize(f"{_describe_targets(silence)} {period}, by {silence['created_by']}{why}")
 
     return [
         Detail("Taken", "\n".join(line(one) for one in silences if one["taken"]), "yellow"),
@@ -101,43 +100,35 @@ The silence of a job that is broken now also ends when the job works again, and
 so does one without --for and --until."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "silence", "show and end silences; job, node and channel silence begin them")
-    listing = add_command(group, "list", list_silences, "list silences, maintenance windows and taken failures")
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("silence", "show and end silences; job, node and channel silence begin them")
+    listing = group.add_command("list", list_silences, "list silences, maintenance windows and taken failures")
     listing.add_argument("--job", metavar="JOB", default="", help="only those that name this job, also by a pattern")
-    delete = add_command(group, "delete", delete_silences, "end silences, maintenance windows and taken failures")
+    delete = group.add_command("delete", delete_silences, "end silences, maintenance windows and taken failures")
     delete.add_argument("ids", metavar="ID", nargs="+")
 
 
-def add_commands_to(group: Subcommands) -> None:
+def add_commands_to(group: CommandParser) -> None:
     """Add the commands of `dkron job`."""
     add_silence_commands(group, "job")
-    ack = add_command(
-        group,
-        "ack",
-        acknowledge,
-        "take a job's failure: say that you work on it",
-        details="Reminders and escalations stop, and others see who has it. If the job is still broken when the time is "
-        "over, everybody is told again.",
-        examples=["dkron job ack backup", "dkron job ack backup --for 1d --reason 'waiting for a new disk'"],
+    ack = group.add_command("ack", acknowledge, "take a job's failure: say that you work on it")
+    ack.details = (
+        "Reminders and escalations stop, and others see who has it. If the job is still broken when the time is over, "
+        "everybody is told again."
     )
+    ack.examples = ["dkron job ack backup", "dkron job ack backup --for 1d --reason 'waiting for a new disk'"]
     ack.add_argument("--for", dest="duration", metavar="DURATION", help="for how long (default: 4h)")
     ack.add_argument("--reason", metavar="TEXT", help="what your colleagues should know")
-    unack = add_command(group, "unack", unacknowledge, "give a taken failure back to everybody")
+    unack = group.add_command("unack", unacknowledge, "give a taken failure back to everybody")
     for command in (ack, unack):
         command.add_argument("name", metavar="JOB")
 
 
-def add_silence_commands(group: Subcommands, kind: _TargetKind) -> None:
+def add_silence_commands(group: CommandParser, kind: _TargetKind) -> None:
     """Add `silence` and `unsilence` to the commands of jobs, nodes or channels."""
-    begin = add_command(
-        group,
-        "silence",
-        create_silences,
-        _SUMMARIES[kind],
-        details=_HELP_DETAILS + (_JOB_HELP_DETAILS if kind == "job" else ""),
-        examples=[f"dkron {kind} silence {example}" for example in _EXAMPLES[kind]],
-    )
+    begin = group.add_command("silence", create_silences, _SUMMARIES[kind])
+    begin.details = _HELP_DETAILS + (_JOB_HELP_DETAILS if kind == "job" else "")
+    begin.examples = [f"dkron {kind} silence {example}" for example in _EXAMPLES[kind]]
     begin.set_defaults(node=None, channel=None, until_success=None)
     begin.add_argument("--for", dest="duration", metavar="DURATION", help="for how long, such as 2h")
     begin.add_argument(
@@ -151,13 +142,10 @@ def add_silence_commands(group: Subcommands, kind: _TargetKind) -> None:
         add_repeatable(begin, "--node", "NODE", "only failures on this node")
     if kind != "channel":
         add_repeatable(begin, "--channel", "CHANNEL", "only to this channel")
-    end = add_command(
-        group,
-        "unsilence",
-        end_silences,
-        f"end the silences of {kind}s",
-        details="Write the names and patterns as you did to silence them. Maintenance windows stay: `dkron silence "
-        "delete` ends those.",
+    end = group.add_command("unsilence", end_silences, f"end the silences of {kind}s")
+    end.details = (
+        "Write the names and patterns as you did to silence them. Maintenance windows stay: `dkron silence delete` "
+        "ends those."
     )
     for command in (begin, end):
         command.set_defaults(kind=kind)
@@ -190,16 +178,16 @@ def create_silences(context: CommandContext, arguments: Namespace) -> None:
 def _build_request(arguments: Namespace) -> dict[str, Any]:
     """Validate the options, and return the fields that all the new silences share. Raises CommandError."""
     if arguments.schedule and not arguments.duration:
-        raise CommandError("--schedule needs --for, which says how long each window lasts", ExitCode.USAGE)
+        raise UsageError("--schedule needs --for, which says how long each window lasts")
     if arguments.timezone and not arguments.schedule:
-        raise CommandError("--timezone is that of --schedule: add a schedule, or leave it out", ExitCode.USAGE)
+        raise UsageError("--timezone is that of --schedule: add a schedule, or leave it out")
     if arguments.duration and arguments.until and not arguments.schedule:
-        raise CommandError("--for and --until both say when it ends: give one of them", ExitCode.USAGE)
+        raise UsageError("--for and --until both say when it ends: give one of them")
     has_only_job_names = arguments.kind == "job" and not any("*" in name for name in arguments.names)
     if arguments.until_success and not has_only_job_names:
-        raise CommandError("--until-success is not for patterns: write the names of the jobs", ExitCode.USAGE)
+        raise UsageError("--until-success is not for patterns: write the names of the jobs")
     if not (arguments.duration or arguments.until or (has_only_job_names and arguments.until_success is not False)):
-        raise CommandError("say when the silence ends, such as --for 2h or --until 07:00", ExitCode.USAGE)
+        raise UsageError("say when the silence ends, such as --for 2h or --until 07:00")
     window = _drop_none(schedule=arguments.schedule, duration=arguments.duration, timezone=arguments.timezone)
     return _drop_none(
         **{"windows": [window]} if arguments.schedule else {"for": arguments.duration},
@@ -234,9 +222,7 @@ def end_silences(context: CommandContext, arguments: Namespace) -> None:
         and any(_is_overlapping(name, other) for name in names for other in _get_targets(silence)[kind])
     ]
     if not to_delete:
-        raise CommandError(
-            f"there is no silence to end for {kind} {', '.join(names)}", ExitCode.NOT_FOUND, (*remaining,)
-        )
+        raise CommandError(f"there is no silence to end for {kind} {', '.join(names)}", ExitCode.NOT_FOUND, remaining)
     context.output.print_each((client.delete_silence(silence["id"]) for silence in to_delete), _describe_deletion)
     for other in remaining:
         context.warn(other)
@@ -266,9 +252,8 @@ def _describe_state(silence: Silence) -> str:
 
 
 def acknowledge(context: CommandContext, arguments: Namespace) -> None:
-    silence = context.client.acknowledge(
-        arguments.name, _drop_none(**{"for": arguments.duration}, reason=arguments.reason)
-    )
+    body = _drop_none(**{"for": arguments.duration}, reason=arguments.reason)
+    silence = context.client.acknowledge(arguments.name, body)
     message = f"You have taken the failure of {_describe_targets(silence)} {_describe_period(silence, context.now)}."
     context.output.print_result(silence, f"{message} Reminders and escalations stop.")
 
@@ -280,24 +265,16 @@ def unacknowledge(context: CommandContext, arguments: Namespace) -> None:
 
 def list_silences(context: CommandContext, arguments: Namespace) -> None:
     listing = Listing(
-        (
-            Column("ID", "id", keep_whole=True),
-            Column("WHAT", _describe_targets),
-            Column("STATE", _describe_state),
-            Column("ENDS", lambda silence: _describe_end(silence, context.now)),
-            Column("WINDOWS", lambda silence: ", ".join(map(format_blackout, silence["windows"])), drop_rank=3),
-            Column(
-                "NEXT",
-                lambda one: format_relative(at, context.now) if (at := one["next_window_at"]) else "",
-                drop_rank=4,
-            ),
-            Column("BY", "created_by", drop_rank=1),
-            Column("REASON", "reason", drop_rank=2, min_width=12),
-        ),
-        (
-            *("id", "jobs", "nodes", "channels", "taken", "active", "active_until", "until", "until_success"),
-            *("windows", "next_window_at", "created_at", "created_by", "reason"),
-        ),
+        Column("ID", "id", keep_whole=True),
+        Column("WHAT", _describe_targets),
+        Column("STATE", _describe_state),
+        Column("ENDS", lambda silence: _describe_end(silence, context.now)),
+        Column("WINDOWS", lambda silence: ", ".join(map(format_blackout, silence["windows"])), drop_rank=3),
+        Column("NEXT", lambda silence: format_relative(silence["next_window_at"], context.now, ""), drop_rank=4),
+        Column("BY", "created_by", drop_rank=1),
+        Column("REASON", "reason", drop_rank=2, min_width=12),
+        keys="id jobs nodes channels taken active active_until until until_success windows next_window_at created_at "
+        "created_by reason",
     )
     empty = "Nothing is silenced. To silence a job: dkron job silence JOB --for 2h"
     context.output.print_rows(context.client.silences(arguments.job), listing, empty)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, add_repeatable
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import NotFound
 
@@ -25,62 +25,41 @@ team. Jobs may use those of their team and those of no team, unless --channel
 or --concurrency-group names others."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "role", "manage roles: who may see, run and write which jobs")
-    add_command(group, "list", list_roles, "list the roles")
-    show = add_command(group, "show", show_role, "show a role")
-    create = add_command(
-        group,
-        "create",
-        create_role,
-        "create a role",
-        details=_HELP_DETAILS,
-        examples=[
-            "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
-            "dkron role create support --level viewer --output",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("role", "manage roles: who may see, run and write which jobs")
+    group.add_command("list", list_roles, "list the roles")
+    show = group.add_command("show", show_role, "show a role")
+    create = group.add_command("create", create_role, "create a role")
+    create.details = _HELP_DETAILS
+    create.examples = [
+        "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
+        "dkron role create support --level viewer --output",
+    ]
     create.add_argument("--level", required=True, choices=["viewer", "runner", "editor", "admin"])
     add_repeatable(create, "--job", "JOB", "cover jobs with this name")
     add_repeatable(create, "--owner", "OWNER", "cover jobs of this owner")
-    add_pair_option(create, "--metadata", "cover jobs with this metadata")
+    add_pairs(create, "--metadata", "cover jobs with this metadata")
     create.add_argument("--output", action=BooleanOptionalAction, help="show output (default: all but viewers see it)")
     add_repeatable(create, "--executor", "EXECUTOR", "jobs may use this one")
     add_repeatable(create, "--user", "USER", "jobs may run as this user")
-    add_pair_option(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
+    add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
     add_repeatable(create, "--channel", "CHANNEL", "jobs may notify this one")
     add_repeatable(create, "--concurrency-group", "GROUP", "jobs may name this one")
     add_repeatable(create, "--group", "GROUP", "members of this group of the identity provider have the role")
     create.add_argument("--description", default="", metavar="TEXT")
-    create.add_argument("--replace", action="store_true", help="replace the role if it exists")
-    delete = add_command(group, "delete", delete_role, "delete a role that no token has")
+    add_flag(create, "--replace", "replace the role if it exists")
+    delete = group.add_command("delete", delete_role, "delete a role that no token has")
     for command in (show, create, delete):
         command.add_argument("role", metavar="ROLE")
 
 
 _LISTING: Final = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("LEVEL", "level"),
-        Column("JOBS", lambda role: _describe_jobs(role)),
-        Column("LIMITS", lambda role: _describe_limits(role), drop_rank=1),
-        Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], drop_rank=2),
-    ),
-    (
-        "name",
-        "level",
-        "jobs",
-        "owners",
-        "metadata",
-        "output",
-        "executors",
-        "users",
-        "tags",
-        "groups",
-        "description",
-        "channels",
-        "concurrency_groups",
-    ),
+    Column("NAME", "name", keep_whole=True),
+    Column("LEVEL", "level"),
+    Column("JOBS", lambda role: _describe_jobs(role)),
+    Column("LIMITS", lambda role: _describe_limits(role), drop_rank=1),
+    Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], drop_rank=2),
+    keys="name level jobs owners metadata output executors users tags groups description channels concurrency_groups",
 )
 
 
@@ -122,16 +101,14 @@ def show_role(context: CommandContext, arguments: Namespace) -> None:
     changed = "" if role["built_in"] else f"{format_time(role['updated_at'])} by {role['updated_by']}"
     context.output.print_details(
         role,
-        [
-            Detail("Role", role["name"]),
-            Detail("Description", role["description"]),
-            Detail("Level", role["level"]),
-            Detail("Jobs", _describe_jobs(role)),
-            Detail("Output", output),
-            Detail("Limits", _describe_limits(role)),
-            Detail("Groups", ", ".join(role["groups"])),
-            Detail("Changed", changed or "never: it is built in"),
-        ],
+        Detail("Role", role["name"]),
+        Detail("Description", role["description"]),
+        Detail("Level", role["level"]),
+        Detail("Jobs", _describe_jobs(role)),
+        Detail("Output", output),
+        Detail("Limits", _describe_limits(role)),
+        Detail("Groups", ", ".join(role["groups"])),
+        Detail("Changed", changed or "never: it is built in"),
     )
 
 
@@ -156,9 +133,8 @@ def create_role(context: CommandContext, arguments: Namespace) -> None:
     saved = context.client.put_role(name, role)
     if saved["level"] == "editor" and _describe_jobs(saved) != "all" and not saved["users"]:
         context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")
-    context.output.print_result(
-        saved, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}"
-    )
+    message = f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}"
+    context.output.print_result(saved, message)
 
 
 def _has_role(context: CommandContext, name: str) -> bool:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from datetime import datetime
 from typing import TYPE_CHECKING, Final, cast
 
 from dkronpy.cli.auth.roles import describe_role
 from dkronpy.cli.auth.tokens import describe_revocation
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Detail, Listing, pluralize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import format_moment, format_relative
 
 if TYPE_CHECKING:
@@ -34,19 +33,16 @@ _PERMISSION_LABELS: Final = {
 }
 
 
-def add_commands(commands: Subcommands) -> None:
-    add_command(commands, "whoami", whoami, "show who the server takes you for, and what you may do")
-    group = add_group(commands, "session", "manage the sessions of people who have signed in")
-    add_command(group, "list", list_sessions, "list who has signed in at the identity provider")
-    end = add_command(
-        group,
-        "end",
-        end_session,
-        "end a session, or everything of a person",
-        details="--person is for somebody who leaves. It ends their sessions and signed links, and revokes the token of "
-        "their name. They can sign in again for as long as the identity provider or the proxy lets them.",
-        examples=["dkron session end 3f9a1c0b77de", "dkron session end --person anna"],
+def add_commands(commands: CommandParser) -> None:
+    commands.add_command("whoami", whoami, "show who the server takes you for, and what you may do")
+    group = commands.add_group("session", "manage the sessions of people who have signed in")
+    group.add_command("list", list_sessions, "list who has signed in at the identity provider")
+    end = group.add_command("end", end_session, "end a session, or everything of a person")
+    end.details = (
+        "--person is for somebody who leaves. It ends their sessions and signed links, and revokes the token of their "
+        "name. They can sign in again for as long as the identity provider or the proxy lets them."
     )
+    end.examples = ["dkron session end 3f9a1c0b77de", "dkron session end --person anna"]
     target = end.add_mutually_exclusive_group(required=True)
     target.add_argument("session", metavar="ID", nargs="?", help="the id that `dkron session list` shows")
     target.add_argument("--person", metavar="NAME", help="end the sessions, the links and the token of this name")
@@ -54,39 +50,32 @@ def add_commands(commands: Subcommands) -> None:
 
 def whoami(context: CommandContext, _arguments: Namespace) -> None:
     caller = context.client.whoami()
-    via, expires = caller.get("via", ""), caller.get("expires_at")  # a server of 0.2.0 says neither
+    via = caller.get("via", "")  # a server of 0.2.0 sends neither `via` nor `expires_at`
     never = "never" if via in ("token", "token-file") else ""
     roles = [f"{role['name']}: {describe_role(cast('Role', role))}" for role in caller["roles"]]
     context.output.print_details(
         caller,
-        [
-            Detail("Name", caller["name"]),
-            Detail("Signed in by", _SIGN_IN_LABELS.get(via, "")),
-            Detail("Expires", format_moment(expires, context.now) or never),
-            Detail("Groups", ", ".join(caller["groups"])),
-            Detail("Roles", "\n".join(roles) or "none"),
-            Detail("May", ", ".join(filter(None, map(_PERMISSION_LABELS.get, caller["allows"]))) or "nothing"),
-        ],
-    )
-
-
-def _build_listing(now: datetime) -> Listing:
-    return Listing(
-        (
-            Column("ID", lambda session: session["id"][:_SHOWN_ID_CHARS], keep_whole=True),
-            Column("PERSON", "name", keep_whole=True),
-            Column("ROLES", "roles"),
-            Column("EXPIRES", lambda session: format_relative(session["expires_at"], now), drop_rank=2),
-            Column("USED", lambda session: format_relative(session["used_at"], now), drop_rank=1),
-            Column("FROM", "from", drop_rank=3),
-        ),
-        ("id", "name", "roles", "created_at", "expires_at", "used_at", "from"),
+        Detail("Name", caller["name"]),
+        Detail("Signed in by", _SIGN_IN_LABELS.get(via, "")),
+        Detail("Expires", format_moment(caller.get("expires_at"), context.now) or never),
+        Detail("Groups", ", ".join(caller["groups"])),
+        Detail("Roles", "\n".join(roles) or "none"),
+        Detail("May", ", ".join(filter(None, map(_PERMISSION_LABELS.get, caller["allows"]))) or "nothing"),
     )
 
 
 def list_sessions(context: CommandContext, _arguments: Namespace) -> None:
+    listing = Listing(
+        Column("ID", lambda session: session["id"][:_SHOWN_ID_CHARS], keep_whole=True),
+        Column("PERSON", "name", keep_whole=True),
+        Column("ROLES", "roles"),
+        Column("EXPIRES", lambda session: format_relative(session["expires_at"], context.now), drop_rank=2),
+        Column("USED", lambda session: format_relative(session["used_at"], context.now), drop_rank=1),
+        Column("FROM", "from", drop_rank=3),
+        keys="id name roles created_at expires_at used_at from",
+    )
     empty = "Nobody has signed in at an identity provider."
-    context.output.print_rows(context.client.sessions(), _build_listing(context.now), empty)
+    context.output.print_rows(context.client.sessions(), listing, empty)
 
 
 def end_session(context: CommandContext, arguments: Namespace) -> None:
@@ -98,14 +87,14 @@ def end_session(context: CommandContext, arguments: Namespace) -> None:
         fix = f"dkron session list shows the ids; for a person, write --person {id_prefix}"
         raise CommandError(f"there is no session {id_prefix!r}: {fix}", ExitCode.NOT_FOUND)
     if len(ids) > 1:
-        raise CommandError(f"the ids of {len(ids)} sessions begin with {id_prefix!r}: write more of it", ExitCode.USAGE)
+        raise UsageError(f"the ids of {len(ids)} sessions begin with {id_prefix!r}: write more of it")
     ended = context.client.end_session(ids[0])
     context.output.print_result(ended, f"Ended a session of {ended['name']}.")
 
 
 def _offboard_user(context: CommandContext, name: str) -> None:
     if not name:
-        raise CommandError("--person is empty: write the name that dkron session list shows", ExitCode.USAGE)
+        raise UsageError("--person is empty: write the name that dkron session list shows")
     result = context.client.end_person(name)
     lines = [f"Ended {pluralize(result['sessions'], 'session')} of {name}."]
     if result["token"]:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import shlex
 from argparse import Namespace
-from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_repeatable, add_time
 from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, format_relative, format_time
 from dkronpy.util.plain_text import join_names
 
@@ -19,60 +18,39 @@ if TYPE_CHECKING:
 _MAX_LISTED_JOBS: Final = 10
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "token", "manage tokens of the API")
-    add_command(group, "list", list_tokens, "list the tokens, and when they were last used")
-    create = add_command(
-        group,
-        "create",
-        create_token,
-        "make a token with some roles",
-        details="Prints the token, which is shown only once. Changes are recorded under its name.",
-        examples=[
-            "dkron token create ci --role runner --expires-in 90d",
-            "dkron token create anna --role team-a --role viewer > anna.token",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("token", "manage tokens of the API")
+    group.add_command("list", list_tokens, "list the tokens, and when they were last used")
+    create = group.add_command("create", create_token, "make a token with some roles")
+    create.details = "Prints the token, which is shown only once. Changes are recorded under its name."
+    create.examples = [
+        "dkron token create ci --role runner --expires-in 90d",
+        "dkron token create anna --role team-a --role viewer > anna.token",
+    ]
     add_repeatable(create, "--role", "ROLE", "a role that it has", required=True)
     expiry = create.add_mutually_exclusive_group()
     expiry.add_argument("--expires-in", default="", metavar="DURATION", help="how long it works, such as 90d")
-    expiry.add_argument(
-        "--expires-at", type=parse_time, metavar="TIME", help=f"until when it works: {TIME_FORMATS_HELP}"
-    )
-    revoke = add_command(
-        group,
-        "revoke",
-        revoke_token,
-        "revoke a token at once",
-        details="Its signed links end with it. The command lists them, and what else the token's holder may still have.",
+    add_time(expiry, "--expires-at", f"until when it works: {TIME_FORMATS_HELP}")
+    revoke = group.add_command("revoke", revoke_token, "revoke a token at once")
+    revoke.details = (
+        "Its signed links end with it. The command lists them, and what else the token's holder may still have."
     )
     for command in (create, revoke):
         command.add_argument("token", metavar="NAME")
 
 
-def _build_listing(now: datetime) -> Listing:
-    return Listing(
-        (
-            Column("NAME", "name", keep_whole=True),
-            Column("ROLES", "roles"),
-            Column(
-                "EXPIRES", lambda token: format_relative(token["expires_at"], now) if token["expires_at"] else "never"
-            ),
-            Column(
-                "USED",
-                lambda token: format_relative(token["used_at"], now) if token["used_at"] else "never",
-                drop_rank=1,
-            ),
-            Column("FROM", "used_from", drop_rank=2),
-            Column("MADE BY", "created_by", drop_rank=3),
-        ),
-        ("name", "roles", "expires_at", "expired", "used_at", "used_from", "created_at", "created_by"),
-    )
-
-
 def list_tokens(context: CommandContext, _arguments: Namespace) -> None:
+    listing = Listing(
+        Column("NAME", "name", keep_whole=True),
+        Column("ROLES", "roles"),
+        Column("EXPIRES", lambda token: format_relative(token["expires_at"], context.now, "never")),
+        Column("USED", lambda token: format_relative(token["used_at"], context.now, "never"), drop_rank=1),
+        Column("FROM", "used_from", drop_rank=2),
+        Column("MADE BY", "created_by", drop_rank=3),
+        keys="name roles expires_at expired used_at used_from created_at created_by",
+    )
     empty = "No tokens, except for those of the token file. Make one: dkron token create ci --role runner"
-    context.output.print_rows(context.client.tokens(), _build_listing(context.now), empty)
+    context.output.print_rows(context.client.tokens(), listing, empty)
 
 
 def create_token(context: CommandContext, arguments: Namespace) -> None:
@@ -86,9 +64,8 @@ def create_token(context: CommandContext, arguments: Namespace) -> None:
 
 def revoke_token(context: CommandContext, arguments: Namespace) -> None:
     revoked = context.client.revoke_token(arguments.token)
-    context.output.print_result(
-        revoked, "\n".join([f"Revoked token {arguments.token}.", *describe_revocation(revoked)])
-    )
+    lines = [f"Revoked token {arguments.token}.", *describe_revocation(revoked)]
+    context.output.print_result(revoked, "\n".join(lines))
 
 
 def describe_revocation(revoked: Token | Leaver) -> list[str]:

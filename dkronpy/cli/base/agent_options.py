@@ -7,34 +7,33 @@ import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import CommandHandler, CommandParser, Subcommands
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
+from dkronpy.cli.base.parser import CommandHandler, CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import LoadedSettings
 
 
 def add_agent_command(
-    commands: Subcommands,
-    name: str,
-    run: CommandHandler,
-    summary: str,
-    build_help_parser: Callable[[], CommandParser],
-    dest: str = "words",
+    commands: CommandParser, name: str, run: CommandHandler, summary: str, describe: Callable[[CommandParser], None]
 ) -> None:
-    """Add a command that receives its arguments unparsed, in the attribute `dest`. `build_help_parser` returns a parser
-    that only serves --help and shell completion."""
+    """Add a command that receives its arguments unparsed, in the attribute `words`. `describe` adds the command's texts
+    and options to a second parser, which only serves --help and shell completion."""
+
+    def build_help_parser() -> CommandParser:
+        parser = CommandParser(f"dkron {name}", summary)
+        describe(parser)
+        return parser
 
     def run_or_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
-        if {"-h", "--help"}.isdisjoint(getattr(arguments, dest)):
+        if {"-h", "--help"}.isdisjoint(arguments.words):
             return run(context, arguments)
         build_help_parser().print_help()
         return ExitCode.OK
 
     # No argument starts with this prefix, so argparse takes every option as a positional argument.
-    command = commands.add_parser(name, help=summary, add_help=False, prefix_chars="\0")
-    command.add_argument(dest, nargs=argparse.REMAINDER)
-    command.set_defaults(run=run_or_help)
+    command = commands.add_command(name, run_or_help, summary, parents=[], add_help=False, prefix_chars="\0")
+    command.add_argument("words", nargs=argparse.REMAINDER)
     command.build_help_parser = build_help_parser
 
 
@@ -46,4 +45,4 @@ def load_config(options: Sequence[str], positionals: list[str] | None = None) ->
     try:
         return config.load(options, os.environ, positional_arguments=positionals)
     except config.SettingsError as error:
-        raise CommandError("invalid configuration", ExitCode.USAGE, tuple(str(error).splitlines())) from error
+        raise UsageError("invalid configuration", str(error).splitlines()) from error

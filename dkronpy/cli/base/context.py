@@ -41,19 +41,26 @@ class ExitCode(IntEnum):
 class CommandError(Exception):
     """Ends a command with a message; `notes` are printed below it."""
 
-    def __init__(self, message: str, exit_code: ExitCode = ExitCode.FAILED, notes: tuple[str, ...] = ()) -> None:
+    def __init__(self, message: str, exit_code: ExitCode = ExitCode.FAILED, notes: Sequence[str] = ()) -> None:
         super().__init__(message)
         self.exit_code = exit_code
         self.notes = notes
 
 
+class UsageError(CommandError):
+    """The command line or an input file is invalid."""
+
+    def __init__(self, message: str, notes: Sequence[str] = ()) -> None:
+        super().__init__(message, ExitCode.USAGE, notes)
+
+
 @contextmanager
 def as_usage_error(prefix: str = "") -> Generator[None]:
-    """Turn a ValueError in the block into a CommandError that blames the command line or an input file."""
+    """Turn a ValueError in the block into a UsageError."""
     try:
         yield
     except ValueError as error:
-        raise CommandError(f"{prefix}{error}", ExitCode.USAGE) from error
+        raise UsageError(f"{prefix}{error}") from error
 
 
 class CommandContext:
@@ -61,28 +68,16 @@ class CommandContext:
 
     `now` is read once, so that all relative times in the output agree."""
 
-    def __init__(self, url: str, token: str, tls_files: Sequence[str | None], output: Output, now: datetime) -> None:
-        """`tls_files` are the values of --ca-file, --cert-file and --key-file, with None for an absent option."""
-        self.url = url
-        self.token = token
-        self._tls_files = tls_files
-        self.output = output
-        self.now = now
+    def __init__(self, arguments: Namespace) -> None:
+        # Global options have no defaults, so `arguments` lacks the ones that weren't given.
+        options = vars(arguments)
+        self.url: str = options.get("api") or os.environ.get("DKRON_API_URL") or DEFAULT_URL
+        self.token = os.environ.get("DKRON_API_TOKEN", "")
+        self._tls_files = [options.get(name) for name in Certificates._fields]
+        default_format = OutputFormat.PRETTY if sys.stdout.isatty() else OutputFormat.TABULAR
+        self.output = Output(OutputFormat(options.get("format", default_format)))
+        self.now = datetime.now(UTC)
         self._clients = list[Client]()
-
-    @classmethod
-    def from_arguments(cls, arguments: Namespace) -> CommandContext:
-        """Create a context from the options, the environment and the terminal."""
-        form = getattr(arguments, "format", None) or (
-            OutputFormat.PRETTY if sys.stdout.isatty() else OutputFormat.TABULAR
-        )
-        return cls(
-            getattr(arguments, "api", None) or os.environ.get("DKRON_API_URL") or DEFAULT_URL,
-            os.environ.get("DKRON_API_TOKEN", ""),
-            [getattr(arguments, name, None) for name in Certificates._fields],
-            Output(OutputFormat(form)),
-            datetime.now(UTC),
-        )
 
     def __enter__(self) -> Self:
         return self
@@ -118,7 +113,7 @@ class CommandContext:
     def confirm(self, question: str) -> None:
         """Ask on the terminal. Raises CommandError unless the answer is yes."""
         if not sys.stdin.isatty():
-            raise CommandError("nothing was done, because there is no terminal to ask on: add --yes", ExitCode.USAGE)
+            raise UsageError("nothing was done, because there is no terminal to ask on: add --yes")
         sys.stderr.write(f"{question} [y/N] ")
         sys.stderr.flush()
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):

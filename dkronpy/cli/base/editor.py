@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError, as_usage_error
 from dkronpy.cli.base.files import read_input_file
 
 
@@ -67,7 +67,7 @@ def _open_editor(path: Path) -> None:
     try:
         code = subprocess.run([*command, str(path)], check=False).returncode
     except OSError as error:
-        raise CommandError(f"cannot start the editor {command[0]}: {error.strerror}", ExitCode.USAGE) from error
+        raise UsageError(f"cannot start the editor {command[0]}: {error.strerror}") from error
     finally:
         signal.signal(signal.SIGINT, previous_handler)
     if code:
@@ -76,12 +76,10 @@ def _open_editor(path: Path) -> None:
 
 def _find_editor() -> Sequence[str]:
     for variable in ("VISUAL", "EDITOR"):
-        try:
+        with as_usage_error(f"{variable} is not a command: "):
             if command := shlex.split(os.environ.get(variable, "")):
                 return command
-        except ValueError as error:
-            raise CommandError(f"{variable} is not a command: {error}", ExitCode.USAGE) from error
     for program in ("vi", "nano"):
         if shutil.which(program):
             return [program]
-    raise CommandError("there is no editor: set EDITOR to the command that starts yours", ExitCode.USAGE)
+    raise UsageError("there is no editor: set EDITOR to the command that starts yours")

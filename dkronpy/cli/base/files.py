@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import CommandError, ExitCode
+from dkronpy.cli.base.context import UsageError
 from dkronpy.util.files.text import STANDARD_INPUT, decode_text, read_bytes
 
 _DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
@@ -25,7 +25,7 @@ def list_document_files(name: str) -> list[str]:
         and not any(part.startswith(".") for part in file.relative_to(path).parts)
     )
     if not paths:
-        raise CommandError(f"{name} has no .yml, .yaml or .json files", ExitCode.USAGE)
+        raise UsageError(f"{name} has no .yml, .yaml or .json files")
     return [str(file) for file in paths]
 
 
@@ -55,6 +55,6 @@ def read_input_file(name: str) -> str:
     try:
         return read_text(name)
     except OSError as error:
-        raise CommandError(f"cannot read {display_name(name)}: {error.strerror}", ExitCode.USAGE) from error
+        raise UsageError(f"cannot read {display_name(name)}: {error.strerror}") from error
     except ValueError as error:
-        raise CommandError(str(error), ExitCode.USAGE) from error
+        raise UsageError(str(error)) from error

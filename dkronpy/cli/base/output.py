@@ -47,7 +47,8 @@ class Column:
     function of the cell's text. A column with a `drop_rank` is left out if it is empty or space is short, the highest
     rank first. Columns with a `min_width` shrink to it before any column is left out."""
 
-    # This is no dataclass, because importing `dataclasses` would slow down every command.
+    # This is no dataclass, because importing `dataclasses` would slow down every command. In a NamedTuple,
+    # pyrefly can't infer the types of the lambdas that callers pass.
     def __init__(
         self,
         title: str,
@@ -79,22 +80,22 @@ class Detail(NamedTuple):
     style: str = ""
 
 
-class Listing(NamedTuple):
-    """The layout of a list of objects: the columns of pretty output, and the keys of tabular output."""
+class Listing:
+    """The layout of a list of objects: the columns of pretty output, and the space-separated keys of tabular output."""
 
-    columns: tuple[Column, ...]
-    keys: tuple[str, ...]
+    def __init__(self, *columns: Column, keys: str) -> None:
+        self.columns = columns
+        self.keys = keys.split()
 
 
 _STYLES_BY_STATE = {
-    **dict.fromkeys(("success", "alive", "created", "finished", "sent"), "green"),
-    **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable"), "red"),
-    **dict.fromkeys(("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held"), "yellow"),
+    **dict.fromkeys(("success", "alive", "created", "finished", "sent", "ok"), "green"),
+    **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable", "critical"), "red"),
+    **dict.fromkeys(
+        ("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held", "warning"), "yellow"
+    ),
     **dict.fromkeys(("running", "dispatched", "queued", "waiting"), "cyan"),
     **dict.fromkeys(("disabled", "shadow", "left", "unchanged"), "dim"),
-    "ok": "green",
-    "warning": "yellow",
-    "critical": "red",
     **dict.fromkeys(("killed", "unknown"), "magenta"),
 }
 
@@ -155,7 +156,7 @@ class Output:
         else:
             self.print_line(empty)
 
-    def print_details(self, data: Mapping[str, Any], fields: Sequence[Detail]) -> None:
+    def print_details(self, data: Mapping[str, Any], *fields: Detail) -> None:
         """Print one object: `fields` in the pretty format, and `data` in all other formats."""
         if self.format.is_structured:
             self.print_data(data)
@@ -228,20 +229,16 @@ class Output:
     def render_table(self, rows: Sequence[Any], columns: Sequence[Column]) -> list[str]:
         """Return the lines of a table: a header and the rows, with as many columns as fit."""
         cells = {column: [sanitize(column.get_text(row)) for row in rows] for column in columns}
-        widths = fit_columns(
-            {column: texts for column, texts in cells.items() if not column.drop_rank or any(texts)},
-            self.terminal.size[0],
-        )
-        lines = [
-            _join_cells([self._render_cell(column.title, size, column, "bold") for column, size in widths.items()])
-        ]
+        shown = {column: texts for column, texts in cells.items() if not column.drop_rank or any(texts)}
+        widths = fit_columns(shown, self.terminal.size[0])
+        lines = [[self._render_cell(column.title, size, column, "bold") for column, size in widths.items()]]
         for row in zip(*(cells[column] for column in widths), strict=True):
             rendered: list[str] = []
             for text, (column, size) in zip(row, widths.items(), strict=True):
                 style = column.style(text) if callable(column.style) else column.style
                 rendered.append(self._render_cell(text, size, column, style))
-            lines.append(_join_cells(rendered))
-        return lines
+            lines.append(rendered)
+        return [_COLUMN_GAP.join(line).rstrip() for line in lines]
 
     def _print_or_page(self, lines: Sequence[str]) -> None:
         """Print lines, through a pager if they don't fit on the terminal."""
@@ -256,10 +253,6 @@ class Output:
             return self.apply_style(shorten_text(text, size), style)
         space = " " * (size - length)
         return space + self.apply_style(text, style) if column.align_right else self.apply_style(text, style) + space
-
-
-def _join_cells(cells: Sequence[str]) -> str:
-    return _COLUMN_GAP.join(cells).rstrip()
 
 
 def show_in_pager(text: str) -> bool:
@@ -279,10 +272,8 @@ def show_in_pager(text: str) -> bool:
         with suppress(BrokenPipeError):  # the user left the pager before the end
             pager.communicate(text.encode(sys.stdout.encoding, "backslashreplace"))
         while pager.poll() is None:
-            try:
+            with suppress(KeyboardInterrupt):  # the pager handles Ctrl-C itself
                 pager.wait()
-            except KeyboardInterrupt:  # the pager handles Ctrl-C itself
-                continue
     return True
 
 

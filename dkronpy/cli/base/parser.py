@@ -14,7 +14,6 @@ from dkronpy.cli.base.output import Output, OutputFormat
 from dkronpy.cli.base.terminal import parse_user_time
 
 _T = TypeVar("_T")
-Subcommands: TypeAlias = "argparse._SubParsersAction[CommandParser]"
 CommandHandler: TypeAlias = "Callable[[CommandContext, argparse.Namespace], int | None]"
 """The function that carries out a command. It returns an exit code, or None for success."""
 
@@ -39,7 +38,7 @@ _DKRON_PRO_COMMAND_HINTS: Final = {
   acl policy list|info|delete   dkron role list|show|delete
   acl token create              dkron token create NAME --role ROLE
   acl token list|info           dkron token list
-  acl bootstrap                 dkron agent --http-token-file FILE, with a write token in it""",
+  acl bootstrap                 dkron agent --http-token-file FILE, with a write token in it"""
 }
 """Advice for users who type a command that only Dkron Pro, the commercial edition of Dkron, has."""
 
@@ -48,7 +47,10 @@ class CommandParser(argparse.ArgumentParser):
     """An argument parser that accepts options between positional arguments, lists subcommands in sections, and suggests
     corrections for typos. An error shows the usage of the subcommand that it concerns."""
 
-    commands: Subcommands | None = None
+    commands: argparse._SubParsersAction[CommandParser] | None = None
+    details = ""
+    """The text that follows the summary in the command's help. Long lines are wrapped."""
+    examples: Sequence[str] = ()
     build_help_parser: Callable[[], CommandParser] | None = None
     """For a command that takes its arguments unparsed: builds a parser that describes them for help and completion."""
     sections: Mapping[str, Iterable[str]] | None = None
@@ -56,9 +58,27 @@ class CommandParser(argparse.ArgumentParser):
     _is_intermixing = False
     """Prevents endless recursion: `parse_known_intermixed_args` itself calls `parse_known_args`."""
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
+    def __init__(self, prog: str | None = None, summary: str = "", **options: Any) -> None:
+        super().__init__(prog, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False, **options)
+        self.summary = summary
         self.set_defaults(parser=self)  # tells the caller which subcommand was chosen
+
+    def add_command(self, name: str, run: CommandHandler, summary: str, **options: Any) -> CommandParser:
+        """Add a subcommand, and return its parser. `options` go to argparse's `add_parser`."""
+        if self.commands is None:
+            self.commands = self.add_subparsers(metavar="COMMAND", prog=self.prog)
+        options.setdefault("parents", [global_options()])
+        command = self.commands.add_parser(name, help=summary, summary=summary, **options)
+        command.set_defaults(run=run)
+        return command
+
+    def add_group(self, name: str, summary: str, aliases: Sequence[str] = ()) -> CommandParser:
+        """Add a command that only has subcommands, such as `dkron job`. Called without one, it prints its help."""
+        return self.add_command(name, print_help, summary, aliases=aliases)
+
+    @property
+    def subcommands(self) -> Mapping[str, CommandParser]:
+        return self.commands.choices if self.commands else {}
 
     def print_help(self, file: object = None) -> None:
         """Print the help. Raises StdoutError if it can't be written."""
@@ -92,7 +112,8 @@ class CommandParser(argparse.ArgumentParser):
     def format_help(self) -> str:
         formatter = self._get_formatter()
         formatter.add_usage(self.usage, self._actions, self._mutually_exclusive_groups)
-        formatter.add_text(self.description)
+        lines = [f"{self.summary[:1].upper()}{self.summary[1:]}.", "", *self.details.splitlines()]
+        formatter.add_text("\n".join(textwrap.fill(line, 80) if len(line) > 80 else line for line in lines))
         listed = {action.dest: action for action in self.commands._get_subactions()} if self.commands else {}
         for title, names in (self.sections or {"commands": listed}).items():
             formatter.start_section(title)
@@ -103,6 +124,8 @@ class CommandParser(argparse.ArgumentParser):
             formatter.add_text(group.description)
             formatter.add_arguments([action for action in group._group_actions if action.nargs != argparse.PARSER])
             formatter.end_section()
+        if self.examples:
+            formatter.add_text("\n  ".join(["examples:", *self.examples]))
         formatter.add_text(self.epilog)
         return formatter.format_help()
 
@@ -123,110 +146,58 @@ class CommandParser(argparse.ArgumentParser):
             return f"unexpected argument {word!r}"
         if instead := _DKRON_PRO_COMMAND_HINTS.get(f"{self.prog} {word}"):
             return f"unknown command {word!r}: {instead}"
-        known = self.commands.choices
-        parents_of_word = [parser for parser in known.values() if parser.commands and word in parser.commands.choices]
-        suggestions = [f"{parser.prog} {word}" for parser in parents_of_word] or [
-            known[name].prog for name in get_close_matches(word, known, 1)
-        ]
+        known = self.subcommands
+        suggestions = [f"{group.prog} {word}" for group in known.values() if word in group.subcommands]
+        suggestions += [known[name].prog for name in get_close_matches(word, known, 1)]
         hint = f"did you mean `{suggestions[0]}`?" if suggestions else f"see {self.prog} --help"
         return f"unknown command {word!r}: {hint}"
-
-
-def make_parser(
-    prog: str,
-    summary: str,
-    details: str = "",
-    examples: Sequence[str] = (),
-    parents: Sequence[argparse.ArgumentParser] = (),
-) -> CommandParser:
-    """Return a parser for a command that is not added with `add_command`."""
-    return CommandParser(prog=prog, parents=parents, **_build_parser_settings(summary, details, examples))
-
-
-def _build_parser_settings(summary: str, details: str, examples: Sequence[str]) -> dict[str, Any]:
-    """Return argparse's settings for a command: its help, and no abbreviated options."""
-    lines = [f"{summary[:1].upper()}{summary[1:]}.", *([""] if details else []), *details.splitlines()]
-    return {
-        "description": "\n".join(textwrap.fill(line, 80) if len(line) > 80 else line for line in lines),
-        "epilog": "\n  ".join(["examples:", *examples]) if examples else None,
-        "formatter_class": argparse.RawDescriptionHelpFormatter,
-        "allow_abbrev": False,
-    }
 
 
 @cache
 def global_options() -> CommandParser:
     """Return the options that are allowed both before and after the command. They have no defaults, because a
     subcommand's default would overwrite a value that was given before it."""
-    options = CommandParser(add_help=False, argument_default=argparse.SUPPRESS, allow_abbrev=False)
+    options = CommandParser(add_help=False, argument_default=argparse.SUPPRESS)
     group = options.add_argument_group("global options")
-    group.add_argument(
-        "--api", metavar="URL", help="the server's address (default: $DKRON_API_URL, or http://127.0.0.1:8080)"
-    )
-    for option, summary, variable in (
-        ("--ca-file", "the CA to trust for https", "DKRON_API_CA_FILE, or the system's"),
-        ("--cert-file", "your certificate, if the server wants one", "DKRON_API_CERT_FILE"),
-        ("--key-file", "its private key, unless it is in the same file", "DKRON_API_KEY_FILE"),
+    for option, metavar, summary, default in (
+        ("--api", "URL", "the server's address", "$DKRON_API_URL, or http://127.0.0.1:8080"),
+        ("--ca-file", "FILE", "the CA to trust for https", "$DKRON_API_CA_FILE, or the system's"),
+        ("--cert-file", "FILE", "your certificate, if the server wants one", "$DKRON_API_CERT_FILE"),
+        ("--key-file", "FILE", "its private key, unless it is in the same file", "$DKRON_API_KEY_FILE"),
     ):
-        group.add_argument(option, metavar="FILE", help=f"{summary} (default: ${variable})")
-    group.add_argument(
-        "--format",
-        choices=[form.value for form in OutputFormat],
-        help="the output format (default: pretty on a terminal, else tabular)",
-    )
+        group.add_argument(option, metavar=metavar, help=f"{summary} (default: {default})")
+    format_help = "the output format (default: pretty on a terminal, else tabular)"
+    group.add_argument("--format", choices=[form.value for form in OutputFormat], help=format_help)
     return options
-
-
-def add_group(
-    commands: Subcommands,
-    name: str,
-    summary: str,
-    *,
-    aliases: Sequence[str] = (),
-    sections: Mapping[str, Iterable[str]] | None = None,
-) -> Subcommands:
-    """Add a command that only has subcommands, such as `dkron job`."""
-    group = commands.add_parser(
-        name, aliases=aliases, help=summary, parents=[global_options()], **_build_parser_settings(summary, "", ())
-    )
-    group.sections = sections
-    return add_subcommands(group)
 
 
 def print_help(_context: CommandContext, arguments: argparse.Namespace) -> None:
     arguments.parser.print_help()
 
 
-def add_subcommands(parser: CommandParser) -> Subcommands:
-    """Let a command have subcommands, and return their container. Called without one, the command prints its help."""
-    parser.set_defaults(run=print_help)
-    parser.commands = parser.add_subparsers(metavar="COMMAND", prog=parser.prog)
-    return parser.commands
+# ---- Common options. `command` is a parser or a group of its options, and `settings` go to `add_argument`.
 
 
-def add_command(
-    commands: Subcommands,
-    name: str,
-    run: CommandHandler,
-    summary: str,
-    *,
-    details: str = "",
-    examples: Sequence[str] = (),
-) -> argparse.ArgumentParser:
-    """Add a command. `summary` appears in lists of commands, and the command's own help continues with `details`."""
-    command = commands.add_parser(
-        name, help=summary, parents=[global_options()], **_build_parser_settings(summary, details, examples)
-    )
-    command.set_defaults(run=run)
-    return command
+def add_flag(command: argparse._ActionsContainer, option: str, help: str, **settings: Any) -> None:
+    command.add_argument(option, action="store_true", help=help, **settings)
+
+
+def add_time(command: argparse._ActionsContainer, option: str, help: str, **settings: Any) -> None:
+    command.add_argument(option, metavar="TIME", type=parse_time, help=help, **settings)
+
+
+def add_count(command: argparse._ActionsContainer, option: str, metavar: str, help: str, **settings: Any) -> None:
+    """Add an option that takes a whole number. Its default, if it has one, is appended to `help`."""
+    if "default" in settings:
+        help += f" (default: {settings['default']})"
+    command.add_argument(option, metavar=metavar, type=parse_count, help=help, **settings)
 
 
 def add_repeatable(command: argparse._ActionsContainer, option: str, metavar: str, help: str, **settings: Any) -> None:
-    """Add an option that can be given several times. `settings` go to `add_argument`."""
     command.add_argument(option, metavar=metavar, action="append", help=f"{help}; repeatable", **settings)
 
 
-def add_pair_option(command: argparse._ActionsContainer, option: str, help: str, metavar: str = "KEY=VALUE") -> None:
+def add_pairs(command: argparse._ActionsContainer, option: str, help: str, metavar: str = "KEY=VALUE") -> None:
     """Add a repeatable option that takes a key and a value."""
     add_repeatable(command, option, metavar, help, type=parse_pair, default=[])
 
@@ -256,7 +227,6 @@ def parse_time(text: str) -> str:
 
 
 def parse_pair(text: str) -> tuple[str, str]:
-    """Parse a KEY=VALUE argument."""
     key, equals, value = text.partition("=")
     if not key or not equals:
         raise argparse.ArgumentTypeError(f"{text!r} is not KEY=VALUE")

@@ -43,9 +43,8 @@ class Terminal:
     def has_colours(self) -> bool:
         if os.environ.get("NO_COLOR"):
             return False
-        return bool(os.environ.get("FORCE_COLOR")) or (
-            sys.stdout.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
-        )
+        is_capable = sys.stdout.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
+        return is_capable or bool(os.environ.get("FORCE_COLOR"))
 
     def apply_style(self, text: str, style: str) -> str:
         """Apply a style if the terminal has colours."""
@@ -96,8 +95,6 @@ def _measure_character(character: str) -> int:
 # ---- A progress line on standard error, shown only on a terminal.
 
 _PROGRESS_INTERVAL_SECONDS: Final = 0.2
-
-
 T = TypeVar("T")
 
 
@@ -166,21 +163,24 @@ def format_time(text: str | None) -> str:
     return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M:%S}" if text else "-"
 
 
-def format_relative(text: str | None, now: datetime) -> str:
-    """Format an RFC 3339 time relative to now: `in 5m`, `2h 5m ago`; `-` for none."""
+def format_relative(text: str | None, now: datetime, missing: str = "-") -> str:
+    """Format an RFC 3339 time relative to now: `in 5m`, `2h 5m ago`; `missing` for none."""
     if not text:
-        return "-"
+        return missing
     seconds = (datetime.fromisoformat(text) - now).total_seconds()
     if abs(seconds) < 1:
         return "now"
-    return (
-        f"in {format_approximate_duration(seconds)}" if seconds > 0 else f"{format_approximate_duration(-seconds)} ago"
-    )
+    distance = format_approximate_duration(abs(seconds))
+    return f"in {distance}" if seconds > 0 else f"{distance} ago"
 
 
 def format_moment(text: str | None, now: datetime) -> str:
     """Format an RFC 3339 time in both ways: `2026-11-21 15:00:00 (in 2h)`; empty for none."""
     return f"{format_time(text)} ({format_relative(text, now)})" if text else ""
+
+
+def format_seconds(seconds: float | None, missing: str = "") -> str:
+    return missing if seconds is None else format_approximate_duration(seconds)
 
 
 def format_elapsed(start: str | None, end: str | None, now: datetime) -> str:

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
+import csv
+import io
+import json
+import re
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, OutputFormat, format_cell, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
 from dkronpy.cli.base.terminal import format_time
-from dkronpy.cli.cluster.activity_export import (
-    EVENT_KEYS,
-    VALUE_KEYS,
-    format_csv_lines,
-    format_json_line,
-    split_by_field,
-)
 from dkronpy.cli.runs.logs import poll
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.values.times import format_rfc3339
@@ -31,28 +28,18 @@ _FOLLOW_OVERLAP_NS: Final = 10 * SECOND
 """Each request of `--follow` overlaps the previous one by this much, because the servers' clocks differ."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    command = add_command(
-        commands,
-        "activity",
-        list_activity,
-        "show who did or tried what, newest first",
-        details="Runs, links, pings and backfills have the name of their job.",
-        examples=[
-            "dkron activity --since 1d --by anna",
-            "dkron activity --refused",
-            "dkron activity --kind role --values",
-            "dkron activity --since 90d --export csv > audit.csv",
-            "dkron activity --follow --format json",
-        ],
-    )
-    command.add_argument(
-        "--since",
-        metavar="TIME",
-        type=parse_time,
-        help="only since this time: RFC 3339, local time, or 2h for two hours ago",
-    )
-    command.add_argument("--until", metavar="TIME", type=parse_time, help="only until this time")
+def add_commands(commands: CommandParser) -> None:
+    command = commands.add_command("activity", list_activity, "show who did or tried what, newest first")
+    command.details = "Runs, links, pings and backfills have the name of their job."
+    command.examples = [
+        "dkron activity --since 1d --by anna",
+        "dkron activity --refused",
+        "dkron activity --kind role --values",
+        "dkron activity --since 90d --export csv > audit.csv",
+        "dkron activity --follow --format json",
+    ]
+    add_time(command, "--since", "only since this time: RFC 3339, local time, or 2h for two hours ago")
+    add_time(command, "--until", "only until this time")
     command.add_argument("--by", metavar="WHO", help="only what this token or node did")
     command.add_argument("--from", metavar="ADDR", help="only from this address")
     for option, choices, about in (
@@ -60,13 +47,12 @@ def add_commands(commands: Subcommands) -> None:
         ("--kind", ObjectKind, "only this kind of object"),
     ):
         names = [str(choice) for choice in choices]
-        command.add_argument(
-            option, metavar=option[2:].upper(), choices=names, help=f"{about}, one of: {', '.join(names)}"
-        )
+        summary = f"{about}, one of: {', '.join(names)}"
+        command.add_argument(option, metavar=option[2:].upper(), choices=names, help=summary)
     command.add_argument("--name", metavar="NAME", help="only objects with this name")
-    command.add_argument("--refused", action="store_true", help="only what was refused")
+    add_flag(command, "--refused", "only what was refused")
     mode = command.add_mutually_exclusive_group()
-    mode.add_argument("--values", action="store_true", help="show each old and new value on a line, also those of jobs")
+    add_flag(mode, "--values", "show each old and new value on a line, also those of jobs")
     mode.add_argument(
         "--export",
         choices=["csv", "jsonl"],
@@ -78,14 +64,10 @@ def add_commands(commands: Subcommands) -> None:
         action="store_true",
         help="show the newest last, and new ones as they come; as JSON, each is one line",
     )
-    command.add_argument(
-        "--limit",
-        metavar="N",
-        type=parse_count,
-        help=f"how many; 0 means all (default: {_DEFAULT_EVENT_LIMIT}, or all with --export)",
-    )
+    add_count(command, "--limit", "N", f"how many; 0 means all (default: {_DEFAULT_EVENT_LIMIT}, or all with --export)")
 
 
+_EVENT_KEYS: Final = "at by action kind name run_id execution detail from allowed count"
 _EVENT_COLUMNS = (
     Column("TIME", lambda event: format_time(event["at"]), keep_whole=True),
     Column("WHO", "by", min_width=10),
@@ -94,23 +76,19 @@ _EVENT_COLUMNS = (
     Column("WHAT", lambda event: f"{event['kind']} {event['name']}".rstrip(), min_width=12),
 )
 _LISTING = Listing(
-    (
-        *_EVENT_COLUMNS,
-        Column("DETAIL", lambda event: _summarize_event(event), drop_rank=1, min_width=10),
-        Column("RUN", lambda event: event["execution"] or event["run_id"], drop_rank=2),
-    ),
-    EVENT_KEYS,
+    *_EVENT_COLUMNS,
+    Column("DETAIL", lambda event: _summarize_event(event), drop_rank=1, min_width=10),
+    Column("RUN", lambda event: event["execution"] or event["run_id"], drop_rank=2),
+    keys=_EVENT_KEYS,
 )
 _VALUES_LISTING = Listing(
-    (
-        *_EVENT_COLUMNS,
-        Column("FIELD", "field", keep_whole=True),
-        Column("OLD", lambda row: format_cell(row.get("old"))),
-        Column("NEW", lambda row: format_cell(row.get("new"))),
-        Column("DETAIL", lambda row: "" if row["field"] else row["detail"], drop_rank=2, min_width=12),
-        Column("CUT", lambda row: "yes" if row.get("cut") else "", drop_rank=1),
-    ),
-    VALUE_KEYS,
+    *_EVENT_COLUMNS,
+    Column("FIELD", "field", keep_whole=True),
+    Column("OLD", lambda row: format_cell(row.get("old"))),
+    Column("NEW", lambda row: format_cell(row.get("new"))),
+    Column("DETAIL", lambda row: "" if row["field"] else row["detail"], drop_rank=2, min_width=12),
+    Column("CUT", lambda row: "yes" if row.get("cut") else "", drop_rank=1),
+    keys=f"{_EVENT_KEYS} field old new cut id",
 )
 
 
@@ -118,9 +96,8 @@ def _summarize_event(event: Mapping[str, Any]) -> str:
     """Return an audit event's detail text and its changed values on one line."""
     parts = [f"{field}: {_format_change(event, **values)}" for field, values in event.get("changes", {}).items()]
     # For changes and for tokens, the detail text would only repeat what the values show.
-    if event["detail"] and not (
-        parts and (event["action"] == AuditAction.CHANGED or event["kind"] == ObjectKind.TOKEN)
-    ):
+    is_redundant = parts and (event["action"] == AuditAction.CHANGED or event["kind"] == ObjectKind.TOKEN)
+    if event["detail"] and not is_redundant:
         parts.insert(0, event["detail"])
     return "; ".join(parts) + (" (cut)" if event.get("cut") else "")
 
@@ -152,10 +129,10 @@ def list_activity(context: CommandContext, arguments: Namespace) -> None:
     if "job_values" in query:
         events = _warn_if_values_missing(context, events)
     if arguments.export:
-        for line in format_csv_lines(events) if arguments.export == "csv" else map(format_json_line, events):
+        for line in _format_csv_lines(events) if arguments.export == "csv" else map(_format_json_line, events):
             output.write_utf8(line)
     elif arguments.values and not output.format.is_structured:
-        output.print_rows(split_by_field(events), _VALUES_LISTING, "No activity.")
+        output.print_rows(_split_by_field(events), _VALUES_LISTING, "No activity.")
     else:
         output.print_rows(events, _LISTING, "No activity.")
 
@@ -199,6 +176,40 @@ def _print_event(context: CommandContext, event: Mapping[str, Any]) -> None:
         case OutputFormat.TABULAR:
             output.print_line("\t".join(format_cell(event.get(key)) for key in _LISTING.keys))
         case OutputFormat.JSON:
-            output.write_utf8(format_json_line(event))
+            output.write_utf8(_format_json_line(event))
         case OutputFormat.YAML:
             output.print_data([event])
+
+
+# ---- The old and new values of events, for --values and --export.
+
+_FORMULA_START_PATTERN: Final = re.compile(r"(?:^|(?<=;))(?=[\s\"]*[=+\-@＝＋－＠])")
+"""Matches where a spreadsheet could see the start of a formula. In many locales, a semicolon also starts a new cell."""
+
+
+def _split_by_field(events: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+    """Yield a row for each field that an event changed. An event without changed fields yields one row."""
+    for event in events:
+        changes: Mapping[str, Any] = event.get("changes") or {"": {}}
+        for field, values in changes.items():
+            yield {**event, "field": field, **values}
+
+
+def _format_json_line(event: Mapping[str, Any]) -> str:
+    return json.dumps(event, ensure_ascii=False) + "\n"
+
+
+def _format_csv_lines(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a header, and the rows of `_split_by_field`."""
+    yield _format_csv_line(_VALUES_LISTING.keys)
+    for row in _split_by_field(events):
+        # The values come from users. An apostrophe keeps a spreadsheet from running them as formulas.
+        yield _format_csv_line(
+            _FORMULA_START_PATTERN.sub("'", format_cell(row.get(key))) for key in _VALUES_LISTING.keys
+        )
+
+
+def _format_csv_line(cells: Iterable[str]) -> str:
+    line = io.StringIO()
+    csv.writer(line).writerow(cells)
+    return line.getvalue()

@@ -9,9 +9,8 @@ from typing import Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser
+from dkronpy.cli.base.parser import CommandParser
 
-_HELP_SUMMARY: Final = "run a node; with --server it is also a server"
 _HELP_DETAILS: Final = """\
 Every option can also be set as an environment variable (DKRON_HTTP_ADDR for
 --http-addr) or as a key in dkron.yml, .json or .toml in /etc/dkron, ~/.dkron or
@@ -20,23 +19,22 @@ Every option can also be set as an environment variable (DKRON_HTTP_ADDR for
 Signals: HUP reloads the configuration. QUIT logs what runs and what comes next.
 USR1 makes a server look for trigger files. TERM stops the agent; its jobs keep
 running. A second TERM stops it at once."""
-_EXAMPLES: Final = (
-    "dkron agent --server",
-    "dkron agent --server --http-addr :8080 --http-token-file /etc/dkron/tokens",
-    "dkron agent --join 10.0.0.1 --tag role=web",
-)
 
 
-def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "agent", run_agent, _HELP_SUMMARY, _build_help_parser, "agent_arguments")
+def add_commands(commands: CommandParser) -> None:
+    add_agent_command(commands, "agent", run_agent, "run a node; with --server it is also a server", _describe_command)
 
 
-def _build_help_parser() -> CommandParser:
+def _describe_command(parser: CommandParser) -> None:
     from dkronpy.cluster.config import add_agent_arguments
 
-    parser = make_parser("dkron agent", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
+    parser.details = _HELP_DETAILS
+    parser.examples = [
+        "dkron agent --server",
+        "dkron agent --server --http-addr :8080 --http-token-file /etc/dkron/tokens",
+        "dkron agent --join 10.0.0.1 --tag role=web",
+    ]
     add_agent_arguments(parser)
-    return parser
 
 
 def run_agent(_context: CommandContext, arguments: Namespace) -> int:
@@ -44,7 +42,7 @@ def run_agent(_context: CommandContext, arguments: Namespace) -> int:
     from dkronpy.cli.cluster.agent_requirements import check_requirements
     from dkronpy.cluster import config
 
-    options: list[str] = arguments.agent_arguments
+    options: list[str] = arguments.words
     early_hangups: list[int] = []
     # By default, these signals would end the process before the node has installed its handlers. HUP asks for a reload
     # and is remembered. USR1 can be ignored, because the node looks for trigger files at its start anyway.

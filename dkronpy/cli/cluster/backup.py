@@ -8,11 +8,11 @@ from argparse import Namespace
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names
 
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from dkronpy.storage.store.contract import Store
 
 _T = TypeVar("_T")
+_StorageWork: TypeAlias = "Callable[[Store, History], Awaitable[_T]]"
 
 _BACKUP_SUMMARY: Final = "back up a cluster's jobs, state and history to a file"
 _RESTORE_SUMMARY: Final = "restore a backup into a store that no server uses"
@@ -44,30 +45,29 @@ _OVERWRITE_FLAG: Final = "--overwrite"
 _PAUSED_FLAG: Final = "--paused"
 
 
-def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "backup", run_backup, _BACKUP_SUMMARY, _build_backup_help)
-    add_agent_command(commands, "restore", run_restore, _RESTORE_SUMMARY, _build_restore_help)
+def add_commands(commands: CommandParser) -> None:
+    add_agent_command(commands, "backup", run_backup, _BACKUP_SUMMARY, _describe_backup)
+    add_agent_command(commands, "restore", run_restore, _RESTORE_SUMMARY, _describe_restore)
 
 
-def _build_backup_help() -> CommandParser:
+def _describe_backup(parser: CommandParser) -> None:
     from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
-    parser = make_parser("dkron backup", _BACKUP_SUMMARY, _BACKUP_DETAILS, ["dkron backup cluster.dkron"])
+    parser.details = _BACKUP_DETAILS
+    parser.examples = ["dkron backup cluster.dkron"]
     parser.add_argument("file", metavar="FILE")
     add_agent_arguments(parser, [SettingGroup.STORAGE])
-    return parser
 
 
-def _build_restore_help() -> CommandParser:
+def _describe_restore(parser: CommandParser) -> None:
     from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
-    example = "dkron restore cluster.dkron --backend etcd …"
-    parser = make_parser("dkron restore", _RESTORE_SUMMARY, _RESTORE_DETAILS, [example])
+    parser.details = _RESTORE_DETAILS
+    parser.examples = ["dkron restore cluster.dkron --backend etcd …"]
     parser.add_argument("file", metavar="FILE")
-    parser.add_argument(_OVERWRITE_FLAG, action="store_true", help="empty the store and the history first")
-    parser.add_argument(_PAUSED_FLAG, action="store_true", help="run no job and notify nobody until `dkron unpause`")
+    add_flag(parser, _OVERWRITE_FLAG, "empty the store and the history first")
+    add_flag(parser, _PAUSED_FLAG, "run no job and notify nobody until `dkron unpause`")
     add_agent_arguments(parser, [SettingGroup.STORAGE])
-    return parser
 
 
 def run_backup(context: CommandContext, arguments: Namespace) -> None:
@@ -99,21 +99,18 @@ def run_backup(context: CommandContext, arguments: Namespace) -> None:
         # The stage says whether this server has no store yet, has its own, or is a member of the embedded etcd cluster.
         stage = read_membership(settings).stage
         if stage is StoreStage.NEW:
-            raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", ExitCode.USAGE)
+            raise UsageError(f"no store in the data directory {settings.data_dir}: set --data-dir")
         if stage is StoreStage.MEMBER:
             return await _with_member_storage(context, settings, work)
         return await _with_storage(settings, work)
 
     trailer = _run(back_up())
-    context.output.print_result(
-        {"file": str(path), "values": trailer.values, "executions": trailer.executions, "sha256": trailer.sha256},
-        f"Backed up {trailer.values} keys and {trailer.executions} executions to {path}.",
-    )
+    result = {"file": str(path), "values": trailer.values, "executions": trailer.executions, "sha256": trailer.sha256}
+    message = f"Backed up {trailer.values} keys and {trailer.executions} executions to {path}."
+    context.output.print_result(result, message)
 
 
-async def _with_member_storage(
-    context: CommandContext, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]
-) -> _T:
+async def _with_member_storage(context: CommandContext, settings: Settings, work: _StorageWork[_T]) -> _T:
     """Call `work` with the storage of a server that runs an embedded etcd. If etcd is down, use a copy of its files."""
     from tempfile import TemporaryDirectory
 
@@ -155,11 +152,8 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
             line_count = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
             )
-        return (
-            line_count,
-            await find_undecryptable(store, keys, encryption),
-            await find_missing_references(store, keys, settings),
-        )
+        undecryptable = await find_undecryptable(store, keys, encryption)
+        return line_count, undecryptable, await find_missing_references(store, keys, settings)
 
     async def restore_exclusively() -> tuple[int, list[str], list[str]]:
         if settings.backend is not Backend.EMBEDDED:
@@ -170,19 +164,25 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
             _leave_cluster(settings, path, overwrite=overwrite)
             return await _with_storage(settings, work)
 
-    line_count, keyless, warnings = _run(restore_exclusively())
+    line_count, undecryptable, warnings = _run(restore_exclusively())
     message = f"Restored {path}: {line_count} lines."
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
-    result = {"file": str(path), "lines": line_count, "paused": paused, "unreadable": keyless, "warnings": warnings}
+    result = {
+        "file": str(path),
+        "lines": line_count,
+        "paused": paused,
+        "unreadable": undecryptable,
+        "warnings": warnings,
+    }
     context.output.print_result(result, message)
     for warning in warnings:
         context.warn(f"warning: {warning}")
-    if keyless:
+    if undecryptable:
         context.note(
-            f"dkron: warning: no key here decrypts {join_names(keyless)}. Start the servers with the old cluster's "
-            f"--encrypt. If it had none, first copy store.key from its data directory to {settings.data_dir}. Without "
-            "the key, you have to set these secrets again."
+            f"dkron: warning: no key here decrypts {join_names(undecryptable)}. Start the servers with the old "
+            f"cluster's --encrypt. If it had none, first copy store.key from its data directory to "
+            f"{settings.data_dir}. Without the key, you have to set these secrets again."
         )
 
 
@@ -227,15 +227,12 @@ def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Sett
     files: list[str] = []
     settings = load_config(arguments, files).settings
     if len(files) != 1:
-        raise CommandError(f"name one file: dkron {command} FILE", ExitCode.USAGE)
+        raise UsageError(f"name one file: dkron {command} FILE")
     return Path(files[0]), settings
 
 
-async def _with_storage(
-    settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None
-) -> _T:
-    """Open the store and the history that the settings name, and call `work` with them. `store` overrides the
-    former."""
+async def _with_storage(settings: Settings, work: _StorageWork[_T], store: Store | None = None) -> _T:
+    """Open the configured history and store (or else `store`, if given), and call `work` with them."""
     from dkronpy.agent.stores import make_history, make_open_error, make_store
     from dkronpy.storage.history.contract import HistoryError
     from dkronpy.storage.store.contract import StoreError

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from dkronpy.cli.alerts.silences import describe_silences
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs, pluralize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
     ADDRESS_TAG,
@@ -38,77 +38,42 @@ _ELECTION_WAIT_SECONDS: Final = 10.0
 _STARTUP_WAIT_SECONDS: Final = 60.0
 _MAX_LISTED_SKIPPED_JOBS: Final = 20
 """`unpause` exceeds this limit only to list all jobs that are urgent or will never be due again."""
-_BUILT_IN_TAGS: Final = frozenset(
-    [
-        "dkron_server",
-        "dkron_version",
-        "dkron_rpc_addr",
-        "dkron_store",
-        "dkron_timezone",
-        "role",
-        "server",
-        "region",
-        "dc",
-        "version",
-        "rpc_addr",
-        "port",
-        "node",
-        ADDRESS_TAG,
-        SCHEME_TAG,
-    ]
-)
+_DKRON_PREFIXED_TAGS: Final = ("dkron_server", "dkron_version", "dkron_rpc_addr", "dkron_store", "dkron_timezone")
+_ADDRESS_TAGS: Final = ("rpc_addr", "port", ADDRESS_TAG, SCHEME_TAG)
+_BUILT_IN_TAGS: Final = {"role", "server", "region", "dc", "version", "node", *_DKRON_PREFIXED_TAGS, *_ADDRESS_TAGS}
 
 
-def add_commands(commands: Subcommands) -> None:
-    status = add_command(
-        commands,
-        "status",
-        show_status,
-        "show the leader, the server's health, and what is paused, silenced or flaps",
-        details="Exits with 1 if the server is not healthy, and with 4 if there is no leader.",
-        examples=["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"],
+def add_commands(commands: CommandParser) -> None:
+    status = commands.add_command(
+        "status", show_status, "show the leader, the server's health, and what is paused, silenced or flaps"
     )
-    status.add_argument("--wait", action="store_true", help="wait up to a minute for a server that is still starting")
-    add_command(commands, "members", list_members, "list the nodes of the cluster")
-    raft = add_group(commands, "raft", "show and remove the servers that elect the leader")
-    peers = add_command(
-        raft,
-        "list-peers",
-        list_peers,
-        "list the servers that elect the leader, as seen by the server of --api",
-        details="With --rpc-addr, as seen by that server, and in Dkron's columns.",
+    status.details = "Exits with 1 if the server is not healthy, and with 4 if there is no leader."
+    status.examples = ["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"]
+    add_flag(status, "--wait", "wait up to a minute for a server that is still starting")
+    commands.add_command("members", list_members, "list the nodes of the cluster")
+    raft = commands.add_group("raft", "show and remove the servers that elect the leader")
+    peers = raft.add_command(
+        "list-peers", list_peers, "list the servers that elect the leader, as seen by the server of --api"
     )
-    remove = add_command(
-        raft,
-        "remove-peer",
-        remove_peer,
-        "remove a server that is gone for good, as dkron cluster remove does",
-        examples=["dkron raft remove-peer --peer-id n3"],
+    peers.details = "With --rpc-addr, as seen by that server, and in Dkron's columns."
+    remove = raft.add_command(
+        "remove-peer", remove_peer, "remove a server that is gone for good, as dkron cluster remove does"
     )
+    remove.examples = ["dkron raft remove-peer --peer-id n3"]
     remove.add_argument("--peer-id", metavar="NAME", required=True, help="the server's node name")
-    for command in (commands.choices["raft"], peers, remove):
+    for command in (raft, peers, remove):
         add_rpc_addr_option(command, "a server of the cluster, by its RPC address")
-    leave = add_command(
-        commands,
-        "leave",
-        leave_cluster,
-        "make a node leave the cluster and stop",
-        details="Its jobs keep running until they end.",
-        examples=["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"],
-    )
+    leave = commands.add_command("leave", leave_cluster, "make a node leave the cluster and stop")
+    leave.details = "Its jobs keep running until they end."
+    leave.examples = ["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"]
     target = leave.add_mutually_exclusive_group()
     target.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
     add_rpc_addr_option(target, "the node to stop, by its RPC address")
-    pause = add_command(
-        commands,
-        "pause",
-        pause_scheduling,
-        "pause all scheduling in the cluster",
-        details="Runs in flight continue. Fires during the pause are recorded as skipped.",
-        examples=["dkron pause 'moving the database'"],
-    )
+    pause = commands.add_command("pause", pause_scheduling, "pause all scheduling in the cluster")
+    pause.details = "Runs in flight continue. Fires during the pause are recorded as skipped."
+    pause.examples = ["dkron pause 'moving the database'"]
     pause.add_argument("reason", metavar="REASON", nargs="?", default="")
-    add_command(commands, "unpause", unpause_scheduling, "resume scheduling")
+    commands.add_command("unpause", unpause_scheduling, "resume scheduling")
 
 
 def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
@@ -131,18 +96,14 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
             "silences": silences,
             "flapping": flapping,
         },
-        [
-            Detail("Server", context.url),
-            Detail(
-                "Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"
-            ),
-            Detail("Alarms", "\n".join(alarms), "red"),
-            Detail("Warnings", "\n".join(warnings), "yellow"),
-            Detail("Leader", leader or "none", "" if leader else "red"),
-            Detail("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
-            Detail("Flapping", ", ".join(flapping), "yellow"),
-            *describe_silences(silences, context.now),
-        ],
+        Detail("Server", context.url),
+        Detail("Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"),
+        Detail("Alarms", "\n".join(alarms), "red"),
+        Detail("Warnings", "\n".join(warnings), "yellow"),
+        Detail("Leader", leader or "none", "" if leader else "red"),
+        Detail("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
+        Detail("Flapping", ", ".join(flapping), "yellow"),
+        *describe_silences(silences, context.now),
     )
     if not leader:
         return ExitCode.UNREACHABLE
@@ -194,16 +155,14 @@ def list_members(context: CommandContext, _arguments: Namespace) -> None:
         raise
     leader = context.client.health()[1].get("leader_name")
     listing = Listing(
-        (
-            Column("NAME", "Name", keep_whole=True),
-            Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), drop_rank=2),
-            Column("STATUS", "statusText", style=state_style),
-            Column("ROLE", lambda member: describe_member_role(member, leader), drop_rank=1),
-            Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), drop_rank=4),
-            Column("TAGS", lambda member: format_pairs(_get_user_tags(member)), drop_rank=3),
-            Column("LIMITS", describe_limits, drop_rank=5, min_width=30),
-        ),
-        ("Name", "Addr", "Port", "statusText", "Tags"),
+        Column("NAME", "Name", keep_whole=True),
+        Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), drop_rank=2),
+        Column("STATUS", "statusText", style=state_style),
+        Column("ROLE", lambda member: describe_member_role(member, leader), drop_rank=1),
+        Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), drop_rank=4),
+        Column("TAGS", lambda member: format_pairs(_get_user_tags(member)), drop_rank=3),
+        Column("LIMITS", describe_limits, drop_rank=5, min_width=30),
+        keys="Name Addr Port statusText Tags",
     )
     context.output.print_rows(members, listing, "No members.")
     if leader is None:
@@ -219,9 +178,8 @@ def list_peers(context: CommandContext, arguments: Namespace) -> None:
         client, member = find_member_by_rpc_address(context, arguments.rpc_addr)
         if not is_server(member):
             raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
-        peers = [
-            {**peer, "id": peer["node"], "voter": "true"} for peer in connect_to_server(context, client, member).peers()
-        ]
+        server = connect_to_server(context, client, member)
+        peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in server.peers()]
         fields = ("node", "id", "address", "state", "voter")  # scripts for Dkron read columns by position
     else:
         peers = context.client.peers()
@@ -233,7 +191,8 @@ def list_peers(context: CommandContext, arguments: Namespace) -> None:
         "state": Column("STATE", "state", style=state_style),
         "voter": Column("VOTER", "voter", drop_rank=3),
     }
-    context.output.print_rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
+    listing = Listing(*(columns[field] for field in fields), keys=" ".join(fields))
+    context.output.print_rows(peers, listing, "No servers.")
 
 
 def remove_peer(context: CommandContext, arguments: Namespace) -> None:

@@ -9,9 +9,9 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Detail, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Unreachable
 
@@ -32,18 +32,13 @@ or run twice. Exits with 1 if one was missed or run twice, or if the agent is
 not back after a minute."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    drill = add_command(
-        commands,
-        "drill",
-        run_drill,
-        "kill or freeze the leader, and show what that does to the jobs",
-        details=_HELP_DETAILS,
-        examples=["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    drill = commands.add_command("drill", run_drill, "kill or freeze the leader, and show what that does to the jobs")
+    drill.details = _HELP_DETAILS
+    drill.examples = ["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"]
     drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="default: kill")
     drill.add_argument("--for", dest="duration", metavar="DURATION", help="how long to freeze it (default: 10s)")
-    drill.add_argument("--yes", action="store_true", help="don't ask")
+    add_flag(drill, "--yes", "don't ask")
 
 
 def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:
@@ -55,7 +50,7 @@ def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:
     except Refused as error:
         if error.status != 400:
             raise
-        raise CommandError("; ".join(f"--for: {field.message}" for field in error.errors), ExitCode.USAGE) from error
+        raise UsageError("; ".join(f"--for: {field.message}" for field in error.errors)) from error
     for line in _describe_plan(drill):
         context.note(sanitize(line))
     if not arguments.yes:
@@ -77,7 +72,7 @@ def run_drill(context: CommandContext, arguments: Namespace) -> ExitCode:
     finally:
         if may_own_probe:
             _remove_probe(context, drill["probe"])
-    context.output.print_details(result, _describe_result(drill, result))
+    context.output.print_details(result, *_describe_result(drill, result))
     return ExitCode.OK if result["passed"] else ExitCode.FAILED
 
 

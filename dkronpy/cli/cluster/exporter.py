@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import CommandParser, Subcommands, make_parser, parse_count
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, parse_count
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings
@@ -21,48 +21,40 @@ Use this to scrape the history instead of the servers.
 Also takes --metrics-dsari-names and the options of `dkron agent` that locate
 the history (--history, --data-dir, --backend, …). Environment variables and the
 configuration file apply too."""
-_EXAMPLES: Final = (
-    "dkron exporter --data-dir /var/lib/dkron",
-    "dkron exporter --history sqlite:/var/lib/dkron/history.db --dump",
-)
 DEFAULT_PORT: Final = 50575
 DEFAULT_CACHE_SECONDS: Final = 120
 
 
-def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "exporter", run_exporter, _HELP_SUMMARY, _build_help_parser)
+def add_commands(commands: CommandParser) -> None:
+    add_agent_command(commands, "exporter", run_exporter, _HELP_SUMMARY, _describe_command)
 
 
-def _build_help_parser() -> CommandParser:
+def _describe_command(parser: CommandParser) -> None:
     from dkronpy.cluster.config import SettingGroup, add_agent_arguments
 
-    parser = _build_parser()
+    parser.details = _HELP_DETAILS
+    parser.examples = [
+        "dkron exporter --data-dir /var/lib/dkron",
+        "dkron exporter --history sqlite:/var/lib/dkron/history.db --dump",
+    ]
+    _add_own_options(parser)
     add_agent_arguments(parser, [SettingGroup.STORAGE])
-    return parser
 
 
-def _build_parser() -> CommandParser:
-    parser = make_parser("dkron exporter", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
+def _add_own_options(parser: CommandParser) -> None:
     parser.add_argument("--listen-address", metavar="HOST", default="127.0.0.1", help="default: 127.0.0.1")
     parser.add_argument(
         "--listen-port", metavar="PORT", type=parse_count, default=DEFAULT_PORT, help=f"default: {DEFAULT_PORT}"
     )
     parser.add_argument("--metrics-path", metavar="PATH", default="/metrics", help="default: /metrics")
-    parser.add_argument(
-        "--job-cache-time",
-        metavar="SECONDS",
-        type=parse_count,
-        default=DEFAULT_CACHE_SECONDS,
-        help=f"how long to cache the metrics (default: {DEFAULT_CACHE_SECONDS})",
-    )
+    add_count(parser, "--job-cache-time", "SECONDS", "how long to cache the metrics", default=DEFAULT_CACHE_SECONDS)
     parser.add_argument("--quantiles", metavar="NUMBERS", help="same as --metrics-quantiles")
-    parser.add_argument(
+    add_flag(
+        parser,
         "--no-running",
-        action="store_true",
-        help="changes nothing: a history has no runs in flight. For scripts that pass it to dsari's exporter",
+        "changes nothing: a history has no runs in flight. For scripts that pass it to dsari's exporter",
     )
-    parser.add_argument("--dump", action="store_true", help="print the metrics once and exit")
-    return parser
+    add_flag(parser, "--dump", "print the metrics once and exit")
 
 
 def run_exporter(context: CommandContext, arguments: Namespace) -> None:
@@ -71,11 +63,13 @@ def run_exporter(context: CommandContext, arguments: Namespace) -> None:
 
     from dkronpy.util import logs
 
-    flags, agent_options = _build_parser().parse_known_args(arguments.words)
+    parser = CommandParser("dkron exporter", _HELP_SUMMARY)
+    _add_own_options(parser)
+    flags, agent_options = parser.parse_known_args(arguments.words)
     if flags.quantiles is not None:
         agent_options.append(f"--metrics-quantiles={flags.quantiles}")
     if not flags.metrics_path.startswith("/"):
-        raise CommandError(f"--metrics-path {flags.metrics_path}: must start with /", ExitCode.USAGE)
+        raise UsageError(f"--metrics-path {flags.metrics_path}: must start with /")
     settings = load_config(agent_options).settings
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     text = asyncio.run(_export(settings, flags))
@@ -101,8 +95,8 @@ async def _export(settings: Settings, flags: Namespace) -> bytes | None:
     async with AsyncExitStack() as stack:
         try:
             history = await stack.enter_async_context(open_history(settings))
-            text = JobMetricsRenderer(settings.metrics_quantiles, dsari=settings.metrics_dsari_names)
-            exporter = Exporter(history, text, cache_time=flags.job_cache_time)
+            renderer = JobMetricsRenderer(settings.metrics_quantiles, dsari=settings.metrics_dsari_names)
+            exporter = Exporter(history, renderer, cache_time=flags.job_cache_time)
             if flags.dump:
                 return await exporter.exposition()
         except (StartError, HistoryError) as error:
@@ -115,9 +109,8 @@ async def _export(settings: Settings, flags: Namespace) -> bytes | None:
             await web.TCPSite(runner, flags.listen_address, flags.listen_port).start()
         except OSError as error:
             raise CommandError(f"can't listen on {address}: {error}") from error
-        logging.getLogger(__name__).info(
-            "dkron exporter %s serves http://%s%s", __version__, address, flags.metrics_path
-        )
+        log = logging.getLogger(__name__)
+        log.info("dkron exporter %s serves http://%s%s", __version__, address, flags.metrics_path)
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)

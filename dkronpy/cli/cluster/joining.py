@@ -11,9 +11,9 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -27,31 +27,29 @@ _CHOICE_EXPLANATIONS: Final = (
 _MAX_LISTED_JOBS: Final = 20
 
 
-def add_commands_to(cluster: Subcommands) -> None:
-    join = add_command(
-        cluster,
-        "join-command",
-        print_join_command,
-        "print the line that starts another server",
-        details="Run it on the new machine. It holds the cluster's key, so keep it secret. What else the new node needs "
-        "is printed to standard error.\nJobs without tags run on every node. If the cluster has one node and such "
-        "jobs, you are asked where they should run; without a terminal, --untagged is required.",
-        examples=["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"],
+def add_commands_to(cluster: CommandParser) -> None:
+    join = cluster.add_command("join-command", print_join_command, "print the line that starts another server")
+    join.details = (
+        "Run it on the new machine. It holds the cluster's key, so keep it secret. What else the new node needs is "
+        "printed to standard error.\n"
+        "Jobs without tags run on every node. If the cluster has one node and such jobs, you are asked where they "
+        "should run; without a terminal, --untagged is required."
     )
-    join.add_argument("--agent", action="store_true", help="for a node that only runs jobs")
+    join.examples = ["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"]
+    add_flag(join, "--agent", "for a node that only runs jobs")
     join.add_argument(
         "--untagged", choices=_UNTAGGED_CHOICES, help="where jobs without tags run, as in dkron cluster untagged"
     )
-    untagged = add_command(
-        cluster,
-        "untagged",
-        choose_for_untagged,
-        "choose where jobs without tags run when a cluster of one node grows",
-        details="\n".join(
-            ("Without a choice, lists these jobs. Either choice ends the alarm about them.", *_CHOICE_EXPLANATIONS)
-        ),
-        examples=["dkron cluster untagged one", "dkron cluster untagged one backup && dkron cluster untagged all"],
+    untagged = cluster.add_command(
+        "untagged", choose_for_untagged, "choose where jobs without tags run when a cluster of one node grows"
     )
+    untagged.details = "\n".join(
+        ("Without a choice, lists these jobs. Either choice ends the alarm about them.", *_CHOICE_EXPLANATIONS)
+    )
+    untagged.examples = [
+        "dkron cluster untagged one",
+        "dkron cluster untagged one backup && dkron cluster untagged all",
+    ]
     untagged.add_argument("choice", metavar="one|all", nargs="?", choices=_UNTAGGED_CHOICES)
     untagged.add_argument("jobs", metavar="JOB", nargs="*", default=[], help="with one: change only these jobs")
 
@@ -71,11 +69,9 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
         return
     node = "agent" if arguments.agent else "server"
     if join["same_machine"]:
-        _print_notes(
-            context, f"The cluster only listens on loopback. This starts another {node} on the same machine:", ""
-        )
+        context.note(f"The cluster only listens on loopback. This starts another {node} on the same machine:\n")
     else:
-        _print_notes(context, f"Run this on the machine of the new {node}:", "")
+        context.note(f"Run this on the machine of the new {node}:\n")
     context.output.print_line(line)
     context.output.flush()
     _print_notes(context, *(["", *join["notes"]] if join["notes"] else []), *_explain_remote_join(join, program))
@@ -106,7 +102,7 @@ def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
     names = join_names([job["name"] for job in untagged["jobs"]], _MAX_LISTED_JOBS)
     problem = f"jobs without tags would also run on the new node: {names}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise CommandError(problem, ExitCode.USAGE, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
+        raise UsageError(problem, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
     _print_notes(context, f"{problem[0].upper()}{problem[1:]}", *(f"  {meaning}" for meaning in _CHOICE_EXPLANATIONS))
     while True:
         sys.stderr.write("Where should they run? [one/all] ")
@@ -114,7 +110,7 @@ def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
         typed = sys.stdin.readline()
         if not typed:
             context.note("")
-            raise CommandError("no answer, so nothing was changed", ExitCode.USAGE)
+            raise UsageError("no answer, so nothing was changed")
         if (choice := typed.strip().lower()) in _UNTAGGED_CHOICES:
             return choice
 
@@ -130,13 +126,12 @@ def _print_notes(context: CommandContext, *lines: str) -> None:
 def choose_for_untagged(context: CommandContext, arguments: Namespace) -> ExitCode:
     if arguments.choice is None:
         listing = Listing(
-            (Column("NAME", "name", keep_whole=True), Column("NOTE", "obstacle", drop_rank=1)),
-            ("name", "obstacle"),
+            Column("NAME", "name", keep_whole=True), Column("NOTE", "obstacle", drop_rank=1), keys="name obstacle"
         )
         context.output.print_rows(context.client.untagged()["jobs"], listing, "No jobs without tags need a choice.")
         return ExitCode.OK
     if arguments.choice == "all" and arguments.jobs:
-        raise CommandError("all takes no jobs: choose one for the others first, then all for the rest", ExitCode.USAGE)
+        raise UsageError("all takes no jobs: choose one for the others first, then all for the rest")
     result = _apply_choice(context, arguments.choice, arguments.jobs)
     context.output.print_result(result, "\n".join(_describe_outcome(arguments.choice, result)))
     return ExitCode.FAILED if result["unchanged"] else ExitCode.OK

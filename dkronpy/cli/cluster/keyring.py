@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.client import KeyReport
@@ -25,9 +25,9 @@ _UNREACHED_NODE_ADVICE: Final = {
 }
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "keyring", "change the cluster's key without downtime")
-    add_command(group, "list", list_keys, "list the keys, and how many nodes have and use each")
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("keyring", "change the cluster's key without downtime")
+    group.add_command("list", list_keys, "list the keys, and how many nodes have and use each")
     for operation, summary, details in (
         (
             "install",
@@ -37,15 +37,12 @@ def add_commands(commands: Subcommands) -> None:
         ("use", "make all nodes encrypt with a key", "It must be installed on all nodes."),
         ("remove", "remove a key from all nodes", "It must not be in use. A node that still uses it is locked out."),
     ):
-        command = add_command(
-            group,
-            operation,
-            change_keys,
-            summary,
-            details=f"{details}\nExits with 1 if a running node failed; repeating the command is safe. "
-            "It names the nodes that are down.",
-            examples=[f"dkron keyring {operation} - < new.key"],
+        command = group.add_command(operation, change_keys, summary)
+        command.details = (
+            f"{details}\nExits with 1 if a running node failed; repeating the command is safe. "
+            "It names the nodes that are down."
         )
+        command.examples = [f"dkron keyring {operation} - < new.key"]
         command.set_defaults(operation=operation)
         command.add_argument("key", metavar="KEY", help="the key in base64; - reads it from standard input")
 
@@ -57,12 +54,10 @@ def list_keys(context: CommandContext, _arguments: Namespace) -> None:
         for key, count in report["keys"].items()
     ]
     listing = Listing(
-        (
-            Column("KEY", "key", keep_whole=True),
-            Column("NODES", lambda row: f"{row['nodes']}/{row['members']}"),
-            Column("PRIMARY", lambda row: f"{row['primary']}/{row['members']}"),
-        ),
-        ("key", "nodes", "primary", "members"),
+        Column("KEY", "key", keep_whole=True),
+        Column("NODES", lambda row: f"{row['nodes']}/{row['members']}"),
+        Column("PRIMARY", lambda row: f"{row['primary']}/{row['members']}"),
+        keys="key nodes primary members",
     )
     context.output.print_rows(keys, listing, "No keys.")
     if not report["complete"]:
@@ -75,10 +70,8 @@ def change_keys(context: CommandContext, arguments: Namespace) -> None:
     key = sys.stdin.readline().strip() if arguments.key == "-" else arguments.key
     report = context.client.change_keys(operation, key)
     if not report["complete"]:
-        raise CommandError(
-            f"the key is {_RESULT_PHRASES[operation]} only some nodes; run the command again",
-            notes=_describe_failure(report, operation),
-        )
+        message = f"the key is {_RESULT_PHRASES[operation]} only some nodes; run the command again"
+        raise CommandError(message, notes=_describe_failure(report, operation))
     context.output.print_result(report, f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes.")
     _warn_of_unreached(context, report, operation)
     if nodes := report.get("still_accepting"):

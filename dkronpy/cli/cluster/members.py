@@ -1,5 +1,4 @@
-"""Helps the cluster commands to find a member (a node) by its name or RPC address, to connect to it, and to remove
-it."""
+"""Helps the cluster commands to find a member (a node) by name or RPC address, connect to it, and remove it."""
 
 from __future__ import annotations
 
@@ -57,12 +56,11 @@ def find_member(members: Sequence[Member], name: str) -> Member:
 def connect_to_server(context: CommandContext, current_client: Client, server: Member) -> Client:
     """Return a client for the API address in a server's tags. Raises CommandError if another server answers there."""
     name = server["Name"]
-    tags = server["Tags"]
     host, port = _read_address_tag(server, ADDRESS_TAG)
     if not host:
         raise CommandError(f"{name} does not advertise the address of its API: pass it with --api")
     # Never fall back from https to http, which would expose the token.
-    scheme = "https" if tags.get(SCHEME_TAG) == "https" else urlsplit(current_client.url).scheme
+    scheme = "https" if server["Tags"].get(SCHEME_TAG) == "https" else urlsplit(current_client.url).scheme
     host = server["Addr"] if host in ("0.0.0.0", "::") else host
     client = context.create_client(f"{scheme}://{join_host_port(host, port)}")
     if (actual_name := client.index()["agent"]["name"]) != name:

@@ -55,8 +55,6 @@ def describe_impact(
 
 
 def _describe_wait(wait_seconds: float) -> str:
-    return (
-        f"a run waits up to {format_approximate_duration(wait_seconds)}, then it is missed"
-        if wait_seconds
-        else "its runs are missed"
-    )
+    if not wait_seconds:
+        return "its runs are missed"
+    return f"a run waits up to {format_approximate_duration(wait_seconds)}, then it is missed"

@@ -1,5 +1,4 @@
-"""Implements `dkron node`, which lists nodes, drains them so that they get no new runs, and puts them back in
-service."""
+"""Implements `dkron node`, which lists nodes, drains them so that they get no new runs, and undrains them."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ from typing import TYPE_CHECKING
 from dkronpy.cli.alerts.silences import add_silence_commands
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import describe_limits
 from dkronpy.cli.cluster.node_impact import describe_impact, report_node_impact
@@ -18,20 +17,17 @@ if TYPE_CHECKING:
     from dkronpy.client import Member
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "node", "take nodes out of service, and put them back")
-    add_command(group, "list", list_nodes, "list nodes, and which are drained or reserved")
-    drain = add_command(
-        group,
-        "drain",
-        drain_node,
-        "stop sending runs to a node",
-        details="Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the "
-        "node restarts. Names the jobs that have no other node.",
-        examples=["dkron node drain n2 --dry-run", "dkron node drain n2"],
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("node", "take nodes out of service, and put them back")
+    group.add_command("list", list_nodes, "list nodes, and which are drained or reserved")
+    drain = group.add_command("drain", drain_node, "stop sending runs to a node")
+    drain.details = (
+        "Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the node "
+        "restarts. Names the jobs that have no other node."
     )
-    drain.add_argument("--dry-run", action="store_true", help="only say which jobs would have no node, or fewer")
-    undrain = add_command(group, "undrain", undrain_node, "send runs to a node again")
+    drain.examples = ["dkron node drain n2 --dry-run", "dkron node drain n2"]
+    add_flag(drain, "--dry-run", "only say which jobs would have no node, or fewer")
+    undrain = group.add_command("undrain", undrain_node, "send runs to a node again")
     for command in (drain, undrain):
         command.add_argument("node", metavar="NODE")
     add_silence_commands(group, "node")
@@ -46,14 +42,12 @@ def list_nodes(context: CommandContext, _arguments: Namespace) -> None:
         return format_time(time) if time else ""
 
     listing = Listing(
-        (
-            Column("NAME", "Name", keep_whole=True),
-            Column("STATUS", "statusText", style=state_style),
-            Column("DRAINED SINCE", format_drain_time),
-            Column("BY", lambda member: get_drain_field(member, "by")),
-            Column("LIMITS", describe_limits, drop_rank=1, min_width=30),
-        ),
-        ("Name", "statusText", "drained"),
+        Column("NAME", "Name", keep_whole=True),
+        Column("STATUS", "statusText", style=state_style),
+        Column("DRAINED SINCE", format_drain_time),
+        Column("BY", lambda member: get_drain_field(member, "by")),
+        Column("LIMITS", describe_limits, drop_rank=1, min_width=30),
+        keys="Name statusText drained",
     )
     context.output.print_rows(context.client.members(), listing, "No nodes.")
 

@@ -8,9 +8,9 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
 from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize
-from dkronpy.cli.base.parser import Subcommands, add_command, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_time
 from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, ProgressLine, format_time
 from dkronpy.core.values.units import TimeNs
 from dkronpy.util.plain_text import join_names
@@ -22,35 +22,31 @@ if TYPE_CHECKING:
 _MAX_DIFFERENCES_PER_JOB_AND_TOPIC: Final = 5
 _MAX_LISTED_JOBS: Final = 3
 _DIFFERENCES_LISTING: Final = Listing(
-    (
-        Column("TIME", lambda row: format_time(row["at"]), keep_whole=True),
-        Column("JOB", "job", min_width=12),
-        Column("ABOUT", "about", drop_rank=1),
-        Column("RECORDED", "recorded"),
-        Column("THIS RELEASE", "replayed", style="yellow"),
-    ),
-    ("at", "job", "about", "recorded", "replayed"),
+    Column("TIME", lambda row: format_time(row["at"]), keep_whole=True),
+    Column("JOB", "job", min_width=12),
+    Column("ABOUT", "about", drop_rank=1),
+    Column("RECORDED", "recorded"),
+    Column("THIS RELEASE", "replayed", style="yellow"),
+    keys="at job about recorded replayed",
 )
 
 
-def add_commands(commands: Subcommands) -> None:
-    command = add_command(
-        commands,
-        "replay",
-        show_replay,
-        "decide a recorded period again with this release, and show what would differ",
-        details="The test before an upgrade: run the new release's command against the cluster that still has the old\n"
+def add_commands(commands: CommandParser) -> None:
+    command = commands.add_command(
+        "replay", show_replay, "decide a recorded period again with this release, and show what would differ"
+    )
+    command.details = (
+        "The test before an upgrade: run the new release's command against the cluster that still has the old\n"
         "one, or against its backup. It changes nothing. The exit code is 1 if a decision would differ.\n"
-        f"A TIME is {TIME_FORMATS_HELP}.",
-        examples=["dkron replay --from 7d", "dkron replay --from 2026-10-24 --to 2026-10-26 --backup dkron.backup"],
+        f"A TIME is {TIME_FORMATS_HELP}."
     )
+    command.examples = [
+        "dkron replay --from 7d",
+        "dkron replay --from 2026-10-24 --to 2026-10-26 --backup dkron.backup",
+    ]
     command.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs (default: all)")
-    command.add_argument(
-        "--from", dest="start", metavar="TIME", type=parse_time, required=True, help="the period's start"
-    )
-    command.add_argument(
-        "--to", dest="end", metavar="TIME", type=parse_time, default="now", help="its end (default: now)"
-    )
+    add_time(command, "--from", "the period's start", dest="start", required=True)
+    add_time(command, "--to", "its end (default: now)", dest="end", default="now")
     command.add_argument("--backup", metavar="FILE", type=Path, help="read this backup instead of asking a server")
     command.add_argument(
         "--timezone", metavar="ZONE", default="", help="the cluster's time zone, which 0.1.0 and old backups don't tell"
@@ -70,7 +66,7 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
         if arguments.timezone:
             get_zone(arguments.timezone)
     if not 0 < start < end:
-        raise CommandError("--from must be before --to, and after 1970", ExitCode.USAGE)
+        raise UsageError("--from must be before --to, and after 1970")
     recording = _read_recording(context, arguments, start)
     if unknown := [name for name in arguments.jobs if name not in recording.jobs and name not in recording.unreadable]:
         raise CommandError(f"{recording.source} has no job {unknown[0]!r}", ExitCode.NOT_FOUND)
@@ -103,7 +99,7 @@ def _read_recording(context: CommandContext, arguments: Namespace, start: TimeNs
     try:
         return read_recording_from_backup(read_backup(arguments.backup), str(arguments.backup), start)
     except BackupError as error:
-        raise CommandError(str(error), ExitCode.USAGE) from error
+        raise UsageError(str(error)) from error
 
 
 def _serialize_findings(findings: ReplayFindings) -> dict[str, Any]:
@@ -113,9 +109,7 @@ def _serialize_findings(findings: ReplayFindings) -> dict[str, Any]:
     return {
         "checked": findings.checked.total(),
         "differences": [
-            dict(
-                zip(_DIFFERENCES_LISTING.keys, (format_rfc3339(at), job, topic.value, recorded, replayed), strict=True)
-            )
+            {"at": format_rfc3339(at), "job": job, "about": topic.value, "recorded": recorded, "replayed": replayed}
             for at, job, topic, recorded, replayed in findings.deviations
         ],
         "not_checked": [

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.cluster import joining
 from dkronpy.cli.cluster.members import remove_node
@@ -29,37 +29,27 @@ their addresses, or if one of them has newer data. Make sure that the others are
 off goes on as well, and jobs run twice until they meet."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    cluster = add_group(commands, "cluster", "add and remove servers, and recover from their loss")
-    add_command(cluster, "status", show_store, "show the servers that keep the store, and how many of them may fail")
+def add_commands(commands: CommandParser) -> None:
+    cluster = commands.add_group("cluster", "add and remove servers, and recover from their loss")
+    cluster.add_command("status", show_store, "show the servers that keep the store, and how many of them may fail")
     joining.add_commands_to(cluster)
-    remove = add_command(
-        cluster,
-        "remove",
-        lambda context, arguments: remove_node(context, context.client, arguments.node),
-        "remove a node that is gone for good",
-        details="A new machine with the name of a dead server takes its place without this.",
-        examples=["dkron cluster remove n3"],
-    )
+
+    def remove_named_node(context: CommandContext, arguments: Namespace) -> None:
+        remove_node(context, context.client, arguments.node)
+
+    remove = cluster.add_command("remove", remove_named_node, "remove a node that is gone for good")
+    remove.details = "A new machine with the name of a dead server takes its place without this."
+    remove.examples = ["dkron cluster remove n3"]
     remove.add_argument("node", metavar="NODE")
-    recover = add_command(
-        cluster,
-        "recover",
-        recover_cluster,
-        "continue without the majority of the servers",
-        details=_RECOVER_DETAILS,
-        examples=["dkron cluster recover --data-dir /var/lib/dkron"],
-    )
+    recover = cluster.add_command("recover", recover_cluster, "continue without the majority of the servers")
+    recover.details = _RECOVER_DETAILS
+    recover.examples = ["dkron cluster recover --data-dir /var/lib/dkron"]
     recover.add_argument("--data-dir", metavar="DIR", help="the server's data directory (default: as for dkron agent)")
     recover.add_argument("--config", metavar="FILE", help="the server's configuration file, if it names that directory")
     recover.add_argument("--snapshot", metavar="FILE", type=Path, help="go back to this file of DATA-DIR/snapshots")
-    recover.add_argument(
-        "--paused", action="store_true", help="start no run until dkron unpause, and skip the late fires"
-    )
-    recover.add_argument(
-        "--force", action="store_true", help="recover although other servers answer, or have newer data"
-    )
-    recover.add_argument("--yes", action="store_true", help="do not ask")
+    add_flag(recover, "--paused", "start no run until dkron unpause, and skip the late fires")
+    add_flag(recover, "--force", "recover although other servers answer, or have newer data")
+    add_flag(recover, "--yes", "do not ask")
 
 
 def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
@@ -67,9 +57,6 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
 
     def format_size(member: StoreMember) -> str:
         return "" if member["size"] is None else f"{member['size'] / (1 << 20):.1f} MB"
-
-    def format_last_decision(member: StoreMember) -> str:
-        return format_relative(member.get("decided_until"), context.now)
 
     store = context.client.store()
     # This many more servers may fail. It is negative without a quorum, and None without an embedded etcd.
@@ -80,18 +67,16 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
     )
     freshness = (
         Column("REVISION", lambda member: str(member.get("revision") or ""), keep_whole=True),
-        Column("LAST DECISION", format_last_decision, drop_rank=1),
+        Column("LAST DECISION", lambda member: format_relative(member.get("decided_until"), context.now), drop_rank=1),
     )
     listing = Listing(
-        (
-            Column("NODE", "node", keep_whole=True),
-            Column("STORE", "state", style=state_style),
-            Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), drop_rank=4),
-            *(freshness if (spare_servers or 0) < 0 else details),
-            Column("SNAPSHOT", lambda member: format_relative(member["snapshot_at"], context.now), drop_rank=5),
-            Column("PROBLEM", "problem", drop_rank=1),
-        ),
-        ("node", "state", "url", "version", "size", "snapshot_at", "problem"),
+        Column("NODE", "node", keep_whole=True),
+        Column("STORE", "state", style=state_style),
+        Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), drop_rank=4),
+        *(freshness if (spare_servers or 0) < 0 else details),
+        Column("SNAPSHOT", lambda member: format_relative(member["snapshot_at"], context.now), drop_rank=5),
+        Column("PROBLEM", "problem", drop_rank=1),
+        keys="node state url version size snapshot_at problem",
     )
     if context.output.format.is_structured:
         context.output.print_data(store)
@@ -102,9 +87,8 @@ def show_store(context: CommandContext, _arguments: Namespace) -> ExitCode:
     else:
         context.output.print_rows(store["members"], listing, "")
         if context.output.format is OutputFormat.PRETTY:
-            context.output.print_line(
-                "The store has no majority." if spare_servers < 0 else f"Servers that may fail: {spare_servers}"
-            )
+            verdict = "The store has no majority." if spare_servers < 0 else f"Servers that may fail: {spare_servers}"
+            context.output.print_line(verdict)
             for member in store["members"]:  # the table may have shortened the problems
                 if member["problem"] and member["problem"] != "does not answer":
                     context.output.print_line(sanitize(f"{member['node']}: {member['problem']}"))
@@ -123,8 +107,7 @@ def warn_if_quorum_lost(context: CommandContext) -> None:
     context.note("The store has no majority. Its members:")
     for member in store["members"]:
         revision = member.get("revision")
-        decided = member.get("decided_until")
-        state = member["problem"] if revision is None else _describe_revision(revision, decided)
+        state = member["problem"] if revision is None else _describe_revision(revision, member.get("decided_until"))
         context.note(sanitize(f"  {member['node']}: {state}"))
 
 
@@ -133,8 +116,7 @@ def _describe_revision(revision: int, decided: str | None) -> str:
 
 
 def recover_cluster(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cluster.replication.control_socket import RecoveryRequest
-    from dkronpy.cluster.replication.control_socket import request_recovery as ask_to_recover
+    from dkronpy.cluster.replication.control_socket import RecoveryRequest, request_recovery
     from dkronpy.cluster.replication.data_directory import DataDirectory, ReplicationError
 
     if arguments.data_dir:
@@ -142,23 +124,22 @@ def recover_cluster(context: CommandContext, arguments: Namespace) -> None:
     else:
         data_dir = load_config([f"--config={arguments.config}"] if arguments.config else []).settings.data_dir
     if arguments.snapshot is not None and not arguments.snapshot.is_file():
-        raise CommandError(f"--snapshot: no such file: {arguments.snapshot}", ExitCode.USAGE)
+        raise UsageError(f"--snapshot: no such file: {arguments.snapshot}")
     file = None if arguments.snapshot is None else str(arguments.snapshot.absolute())
 
-    def request_recovery(*, dry_run: bool) -> RecoveryPlan:
+    def send_request(*, dry_run: bool) -> RecoveryPlan:
+        request = RecoveryRequest(dry_run, file, arguments.paused, arguments.force)
         try:
-            return ask_to_recover(
-                DataDirectory(data_dir), RecoveryRequest(dry_run, file, arguments.paused, arguments.force)
-            )
+            return request_recovery(DataDirectory(data_dir), request)
         except ReplicationError as error:
             raise CommandError(str(error)) from error
 
-    plan = request_recovery(dry_run=not arguments.yes)
+    plan = send_request(dry_run=not arguments.yes)
     for line in _describe_recovery(plan, file, paused=arguments.paused):
         context.note(sanitize(line))
     if not arguments.yes:
         context.confirm("Are the missing servers down, and not just cut off?")
-        request_recovery(dry_run=False)
+        send_request(dry_run=False)
     message = "Recovered: this server leads alone now, until others join it."
     if arguments.paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"

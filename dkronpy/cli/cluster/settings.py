@@ -7,39 +7,30 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, OutputFormat
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, add_repeatable
+from dkronpy.cli.base.parser import CommandParser, add_pairs, add_repeatable
 
 if TYPE_CHECKING:
     from dkronpy.client import ClusterSettings
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "settings", "show or change settings of the whole cluster")
-    add_command(group, "show", show_settings, "show the time zone, and the environment variables of all runs")
-    change = add_command(
-        group,
-        "set",
-        set_settings,
-        "change the time zone, or the environment variables of all runs",
-        details="Variables of a job or a trigger override these. Variables that are not named here stay as they are.\n"
-        "To see first which jobs another time zone moves: dkron whatif --timezone ZONE",
-        examples=[
-            "dkron settings set --env HTTPS_PROXY=http://proxy:3128 --unset OLD_PROXY",
-            "dkron settings set --timezone Europe/Berlin",
-        ],
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("settings", "show or change settings of the whole cluster")
+    group.add_command("show", show_settings, "show the time zone, and the environment variables of all runs")
+    change = group.add_command("set", set_settings, "change the time zone, or the environment variables of all runs")
+    change.details = (
+        "Variables of a job or a trigger override these. Variables that are not named here stay as they are.\n"
+        "To see first which jobs another time zone moves: dkron whatif --timezone ZONE"
     )
-    add_pair_option(change, "--env", "set a variable", "NAME=VALUE")
+    change.examples = [
+        "dkron settings set --env HTTPS_PROXY=http://proxy:3128 --unset OLD_PROXY",
+        "dkron settings set --timezone Europe/Berlin",
+    ]
+    add_pairs(change, "--env", "set a variable", "NAME=VALUE")
     add_repeatable(change, "--unset", "NAME", "remove a variable", default=[])
     change.add_argument("--timezone", metavar="ZONE", default="", help="the IANA time zone of jobs that name none")
 
 
-_LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("VALUE", "value"),
-    ),
-    ("name", "value"),
-)
+_LISTING = Listing(Column("NAME", "name", keep_whole=True), Column("VALUE", "value"), keys="name value")
 
 
 def show_settings(context: CommandContext, _arguments: Namespace) -> None:

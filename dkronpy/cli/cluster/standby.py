@@ -7,40 +7,31 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Detail
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Standby
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "standby", "switch between this cluster and one in another region")
-    add_command(
-        group,
-        "status",
-        show_standby,
-        "show whether this cluster schedules or stands by, and whether it could take over",
-        details="Exits with 1 if the two clusters don't work together, or if something is missing here.",
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("standby", "switch between this cluster and one in another region")
+    status = group.add_command(
+        "status", show_standby, "show whether this cluster schedules or stands by, and whether it could take over"
     )
-    promote = add_command(
-        group,
-        "promote",
-        promote_standby,
-        "make this cluster schedule, and the other one stand by",
-        details="If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy "
-        "are caught up as after an outage.",
-        examples=["dkron standby promote --api https://cron.west.example.com"],
+    status.details = "Exits with 1 if the two clusters don't work together, or if something is missing here."
+    promote = group.add_command("promote", promote_standby, "make this cluster schedule, and the other one stand by")
+    promote.details = (
+        "If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy are "
+        "caught up as after an outage."
     )
-    promote.add_argument("--force", action="store_true", help="even if the other cluster answers but can't be stopped")
-    follow = add_command(
-        group,
-        "follow",
-        follow_other,
-        "make this cluster stand by, and replace its jobs with those of the other one",
-        details="For a cluster that is not a copy of the other. To switch between the two of a pair, use promote.",
+    promote.examples = ["dkron standby promote --api https://cron.west.example.com"]
+    add_flag(promote, "--force", "even if the other cluster answers but can't be stopped")
+    follow = group.add_command(
+        "follow", follow_other, "make this cluster stand by, and replace its jobs with those of the other one"
     )
-    follow.add_argument("--yes", action="store_true", help="do not ask")
+    follow.details = "For a cluster that is not a copy of the other. To switch between the two of a pair, use promote."
+    add_flag(follow, "--yes", "do not ask")
 
 
 def show_standby(context: CommandContext, _arguments: Namespace) -> ExitCode:
@@ -56,7 +47,7 @@ def show_standby(context: CommandContext, _arguments: Namespace) -> ExitCode:
         copied = format_time(state["copied_at"]) if state["copied_at"] else "none yet"
         fields += [Detail("Takes over", f"on command{automatic}"), Detail("Last copy", copied)]
     fields += [Detail("Trouble", state["trouble"], "red"), Detail("Missing", "\n".join(state["missing"]), "yellow")]
-    context.output.print_details(state, fields)
+    context.output.print_details(state, *fields)
     return ExitCode.FAILED if state["trouble"] or state["missing"] else ExitCode.OK
 
 

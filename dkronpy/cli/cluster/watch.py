@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Output, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_elapsed, format_relative, measure_width, shorten_text
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.client import Unavailable, Unreachable
@@ -26,19 +26,16 @@ _HEADLINE_GAP: Final = "  "
 _MIN_COLUMN_CHARS: Final = 8
 
 
-def add_commands(commands: Subcommands) -> None:
-    watch = add_command(
-        commands,
-        "watch",
-        watch_cluster,
-        "show nodes, running jobs and upcoming fires live",
-        details="Runs until Ctrl-C, and reconnects if the server restarts. Without a terminal, prints once and exits.",
-        examples=["dkron watch", "dkron watch --once"],
+def add_commands(commands: CommandParser) -> None:
+    watch = commands.add_command("watch", watch_cluster, "show nodes, running jobs and upcoming fires live")
+    watch.details = (
+        "Runs until Ctrl-C, and reconnects if the server restarts. Without a terminal, prints once and exits."
     )
+    watch.examples = ["dkron watch", "dkron watch --once"]
     watch.add_argument(
         "--interval", type=float, default=1.0, metavar="SECONDS", help="the refresh interval (default: 1)"
     )
-    watch.add_argument("--once", action="store_true", help="print once and exit")
+    add_flag(watch, "--once", "print once and exit")
 
 
 def watch_cluster(context: CommandContext, arguments: Namespace) -> None:
@@ -149,13 +146,8 @@ def _format_problem_row(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
 
 def _render_table(output: Output, title: str, headers: str, rows: Sequence[Sequence[str]]) -> list[str]:
     """Return a blank line, the title and the lines of a table. `headers` are separated by spaces."""
-    columns = [
-        Column(
-            name,
-            itemgetter(number),
-            min_width=_MIN_COLUMN_CHARS,
-            style=state_style if name in ("STATE", "STATUS") else "",
-        )
-        for number, name in enumerate(headers.split())
-    ]
+    columns: list[Column] = []
+    for number, name in enumerate(headers.split()):
+        style = state_style if name in ("STATE", "STATUS") else ""
+        columns.append(Column(name, itemgetter(number), min_width=_MIN_COLUMN_CHARS, style=style))
     return ["", output.apply_style(title, "bold"), *(output.render_table(rows, columns) if rows else ["none"])]

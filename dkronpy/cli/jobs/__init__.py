@@ -1,2 +1,1 @@
-"""The commands that define and show jobs, and the calendars, concurrency groups, secrets and executors that jobs
-use."""
+"""The commands for jobs, and for the calendars, concurrency groups, secrets and executors that jobs use."""

@@ -11,9 +11,9 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.schedules import describe_fire
 from dkronpy.cli.jobs.shadows import require_shadow_support
@@ -40,29 +40,24 @@ _JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
 """Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    _add_apply(
-        commands, "dkron apply", "create or replace jobs, groups, calendars, channels, roles and settings from files"
-    )
+def add_commands(commands: CommandParser) -> None:
+    summary = "create or replace jobs, groups, calendars, channels, roles and settings from files"
+    _add_apply(commands, "dkron apply", summary)
 
 
-def add_commands_to(group: Subcommands) -> None:
+def add_commands_to(group: CommandParser) -> None:
     _add_apply(group, "dkron job apply", "create or replace jobs from files")
 
 
-def _add_apply(commands: Subcommands, name: str, summary: str) -> None:
-    command = add_command(
-        commands,
-        "apply",
-        apply_files,
-        summary,
-        details=_HELP_DETAILS,
-        examples=[f"{name} jobs.yml --dry-run", f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -"],
-    )
+def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
+    command = commands.add_command("apply", apply_files, summary)
+    command.details = _HELP_DETAILS
+    command.examples = [
+        f"{name} jobs.yml --dry-run",
+        f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -",
+    ]
     command.add_argument("files", metavar="FILE", nargs="+")
-    command.add_argument(
-        "--dry-run", action="store_true", help="only show what would change, also in the next month's runs"
-    )
+    add_flag(command, "--dry-run", "only show what would change, also in the next month's runs")
 
 
 def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
@@ -137,8 +132,7 @@ def read_files(names: Sequence[str]) -> list[FileDocument]:
 
 
 def _read_file(name: str) -> list[FileDocument]:
-    """Return the documents of a file. Raises CommandError if it is unreadable, or of another format such as a
-    crontab."""
+    """Return the documents of a file. Raises CommandError if it is unreadable, or for example a crontab."""
     from dkronpy.cli.base.files import display_name, read_input_file
     from dkronpy.util.files.documents import read_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
@@ -146,14 +140,14 @@ def _read_file(name: str) -> list[FileDocument]:
     source = display_name(name)
     text = read_input_file(name)
     if kind := kind_of_text(text, source):
-        raise CommandError(f"{source} is {kind}", ExitCode.USAGE)
+        raise UsageError(f"{source} is {kind}")
     with as_usage_error(), ProgressLine(f"reading {source}, kB") as progress:
-        documents = read_documents(text, source, lambda results, total: progress.update(results >> 10, total >> 10))
+        documents = read_documents(text, source, lambda done, total: progress.update(done >> 10, total >> 10))
     for document in documents:
         if kind := kind_of_document(document.value, source):
-            raise CommandError(f"{document.location} is {kind}", ExitCode.USAGE)
+            raise UsageError(f"{document.location} is {kind}")
     if not documents:
-        raise CommandError(f"{source} is empty", ExitCode.USAGE)
+        raise UsageError(f"{source} is empty")
     return [part for document in documents for part in _unwrap_job_list(document)]
 
 
@@ -175,7 +169,7 @@ def _unwrap_job_list(document: FileDocument) -> list[FileDocument]:
         problem = f"remove {others}, or write the jobs in a file of their own"
     else:
         problem = "jobs: must be a list of jobs, each with a name"
-    raise CommandError(f"{document.location}: {problem}", ExitCode.USAGE)
+    raise UsageError(f"{document.location}: {problem}")
 
 
 def _find_job_key(fields: dict[Any, Any]) -> str:
@@ -247,7 +241,7 @@ def _send_jobs(
         problems += [locate_problem(field.field, field.message, jobs) for field in error.errors]
     if problems:
         outcome = "nothing was written" if dry_run or not plans else "no job was written"
-        raise CommandError(f"{outcome}: the files have errors", ExitCode.USAGE, tuple(problems))
+        raise UsageError(f"{outcome}: the files have errors", problems)
     return rows
 
 
@@ -276,9 +270,8 @@ def check_job(context: CommandContext, job: Mapping[str, Any], secrets: Sequence
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        raise InvalidJobError(
-            [(_JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
-        ) from error
+        problems = [(_JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
+        raise InvalidJobError(problems) from error
 
 
 def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> str:
@@ -319,10 +312,8 @@ def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *,
     if output.format.is_structured:
         output.print_data(rows)
     elif output.format is OutputFormat.TABULAR:
-        shown = (
-            {"name": _format_label(row), "action": row["action"], "fields": ",".join(_list_fields(row))} for row in rows
-        )
-        output.print_rows(shown, Listing((), ("name", "action", "fields")), "")
+        shown = ({**row, "name": _format_label(row), "fields": ",".join(_list_fields(row))} for row in rows)
+        output.print_rows(shown, Listing(keys="name action fields"), "")
     else:
         for row in rows:
             fields = f" ({', '.join(_list_fields(row))})" if row["action"] == "changed" and not detailed else ""

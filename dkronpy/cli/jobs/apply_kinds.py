@@ -115,9 +115,8 @@ def plan_change(client: Client, document: FileDocument, channels: Collection[str
         plan.new["timezone"] = record.timezone or old["timezone"]
     if isinstance(record, Calendar) and record.icalendar:
         plan.document["icalendar"] = record.icalendar  # validation has shortened a long text
-        plan.warnings = [
-            {"field": "icalendar", "message": text} for text in summarize_events(record, time.time_ns())[1]
-        ]
+        _, warnings = summarize_events(record, time.time_ns())
+        plan.warnings = [{"field": "icalendar", "message": text} for text in warnings]
     return plan
 
 
@@ -181,11 +180,9 @@ def _plan_channel_change(client: Client, name: str, written: Json, pending_chann
     old = stored and _mark_changed_secrets(_keep_writable(stored, Channel), changed, stored["secrets"], "(secret)")
     defaults = {key: value for key, value in _get_defaults(Channel).items() if new.get(key) is not None}
     # The settings of each kind of channel, such as `mail`, have defaults of their own.
-    defaults |= {
-        key: _get_defaults(record)
-        for key in defaults.keys() & CHANNEL_KINDS.keys()
-        if (record := field_record_type(key))
-    }
+    for kind in defaults.keys() & CHANNEL_KINDS.keys():
+        if record := field_record_type(kind):
+            defaults[kind] = _get_defaults(record)
     return PlannedChange("channel", name, written, new, old, without_secrets(defaults))
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.files import display_name, read_input_file
 from dkronpy.cli.base.output import Column, Detail, Listing, pluralize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable
+from dkronpy.cli.base.parser import CommandParser, add_repeatable
 from dkronpy.cli.base.terminal import format_blackout
 from dkronpy.client import NotFound
 from dkronpy.util.plain_text import join_names
@@ -21,22 +21,19 @@ _MAX_ICALENDAR_CHARS = 300_000
 """A longer iCalendar file may be too large for a request."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "calendar", "manage calendars: times when jobs do not run")
-    add_command(group, "list", list_calendars, "list the calendars")
-    show = add_command(group, "show", show_calendar, "show a calendar")
-    change = add_command(
-        group,
-        "set",
-        set_calendar,
-        "create or change a calendar",
-        details="Options that are not given stay as they are. --day and --holiday replace the whole list; --clear "
-        "empties it. To set blackouts, use `dkron apply`. For the forms of a day, see docs/jobs.md.",
-        examples=[
-            "dkron calendar set company --timezone Europe/Berlin --holiday DE-BY --day 12-24",
-            "dkron calendar set closed --icalendar closed.ics --all-jobs true",
-        ],
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("calendar", "manage calendars: times when jobs do not run")
+    group.add_command("list", list_calendars, "list the calendars")
+    show = group.add_command("show", show_calendar, "show a calendar")
+    change = group.add_command("set", set_calendar, "create or change a calendar")
+    change.details = (
+        "Options that are not given stay as they are. --day and --holiday replace the whole list; --clear empties it. "
+        "To set blackouts, use `dkron apply`. For the forms of a day, see docs/jobs.md."
     )
+    change.examples = [
+        "dkron calendar set company --timezone Europe/Berlin --holiday DE-BY --day 12-24",
+        "dkron calendar set closed --icalendar closed.ics --all-jobs true",
+    ]
     add_repeatable(change, "--day", "DAY", "a day or a range of days", dest="days")
     add_repeatable(change, "--holiday", "COUNTRY", "the public holidays of DE, DE-BY, …", dest="holidays")
     change.add_argument("--icalendar", metavar="FILE", help="the events in this file")
@@ -46,20 +43,18 @@ def add_commands(commands: Subcommands) -> None:
     )
     change.add_argument("--description", metavar="TEXT")
     change.add_argument("--clear", action="append", default=[], choices=[*_LIST_FIELDS, "icalendar"], help="repeatable")
-    delete = add_command(group, "delete", delete_calendar, "delete a calendar that no job uses")
+    delete = group.add_command("delete", delete_calendar, "delete a calendar that no job uses")
     for command in (show, change, delete):
         command.add_argument("calendar", metavar="CALENDAR")
 
 
 _LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("APPLIES TO", lambda calendar: "all jobs" if calendar["all_jobs"] else "jobs that name it"),
-        Column("EXCLUDES", lambda calendar: _describe_exclusions(calendar)),
-        Column("ZONE", "timezone", drop_rank=1),
-        Column("DESCRIPTION", "description", drop_rank=2),
-    ),
-    ("name", "all_jobs", "timezone", "days", "holidays", "blackouts", "description"),
+    Column("NAME", "name", keep_whole=True),
+    Column("APPLIES TO", lambda calendar: "all jobs" if calendar["all_jobs"] else "jobs that name it"),
+    Column("EXCLUDES", lambda calendar: _describe_exclusions(calendar)),
+    Column("ZONE", "timezone", drop_rank=1),
+    Column("DESCRIPTION", "description", drop_rank=2),
+    keys="name all_jobs timezone days holidays blackouts description",
 )
 
 
@@ -72,17 +67,15 @@ def show_calendar(context: CommandContext, arguments: Namespace) -> None:
     events = calendar["icalendar"].upper().count("BEGIN:VEVENT")
     context.output.print_details(
         calendar,
-        [
-            Detail("Calendar", calendar["name"]),
-            Detail("Description", calendar["description"]),
-            Detail("Applies to", "all jobs" if calendar["all_jobs"] else "jobs that name it"),
-            Detail("Time zone", calendar["timezone"] or "of each job"),
-            Detail("Days", "\n".join(calendar["days"])),
-            Detail("Holidays", ", ".join(calendar["holidays"])),
-            Detail("Holiday dates", _describe_day_range(calendar["holiday_days"])),
-            Detail("iCalendar", f"{events} events" if events else ""),
-            Detail("Blackouts", "\n".join(format_blackout(blackout) for blackout in calendar["blackouts"])),
-        ],
+        Detail("Calendar", calendar["name"]),
+        Detail("Description", calendar["description"]),
+        Detail("Applies to", "all jobs" if calendar["all_jobs"] else "jobs that name it"),
+        Detail("Time zone", calendar["timezone"] or "of each job"),
+        Detail("Days", "\n".join(calendar["days"])),
+        Detail("Holidays", ", ".join(calendar["holidays"])),
+        Detail("Holiday dates", _describe_day_range(calendar["holiday_days"])),
+        Detail("iCalendar", f"{events} events" if events else ""),
+        Detail("Blackouts", "\n".join(format_blackout(blackout) for blackout in calendar["blackouts"])),
     )
 
 
@@ -109,16 +102,15 @@ def set_calendar(context: CommandContext, arguments: Namespace) -> None:
 
 
 def delete_calendar(context: CommandContext, arguments: Namespace) -> None:
-    context.output.print_result(
-        context.client.delete_calendar(arguments.calendar), f"Deleted calendar {arguments.calendar}."
-    )
+    deleted = context.client.delete_calendar(arguments.calendar)
+    context.output.print_result(deleted, f"Deleted calendar {arguments.calendar}.")
 
 
 def _read_icalendar(file: str) -> str:
     """Read an iCalendar file. If it is too long for a request, reduce it to the parts that the server stores."""
     text = read_input_file(file)
     if not text.strip():
-        raise CommandError(f"{display_name(file)} is empty; --clear icalendar removes the events", ExitCode.USAGE)
+        raise UsageError(f"{display_name(file)} is empty; --clear icalendar removes the events")
     if len(text) <= _MAX_ICALENDAR_CHARS:
         return text
     from dkronpy.core.schedule import ScheduleError
@@ -130,7 +122,7 @@ def _read_icalendar(file: str) -> str:
         # Validate here, because the line numbers in the server's errors would refer to the reduced text.
         parse_events(text, get_zone("UTC"))
     except ScheduleError as error:
-        raise CommandError(f"{file}: {error}", ExitCode.USAGE) from error
+        raise UsageError(f"{file}: {error}") from error
     return strip_nonessential(text)
 
 

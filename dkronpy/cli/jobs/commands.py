@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, parse_count, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_time
 from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents
 from dkronpy.cli.jobs.schedules import build_fire_listing
@@ -35,20 +35,16 @@ _HELP_SECTIONS: Final = {
 }
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "job", "define, run and watch jobs", sections=_HELP_SECTIONS)
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("job", "define, run and watch jobs")
+    group.sections = _HELP_SECTIONS
 
-    listing = add_command(
-        group,
-        "list",
-        list_jobs,
-        "list jobs",
-        examples=[
-            "dkron job list --status failed",
-            "dkron job list -q backup --format json",
-            "dkron job list --tag role=web:1",
-        ],
-    )
+    listing = group.add_command("list", list_jobs, "list jobs")
+    listing.examples = [
+        "dkron job list --status failed",
+        "dkron job list -q backup --format json",
+        "dkron job list --tag role=web:1",
+    ]
     listing.add_argument("-q", "--search", metavar="TEXT", help="only jobs with this in their name or display name")
     listing.add_argument(
         "--status",
@@ -57,63 +53,42 @@ def add_commands(commands: Subcommands) -> None:
     )
     listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
     listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
-    add_pair_option(listing, "--tag", "only with this tag")
-    add_pair_option(listing, "--metadata", "only with this metadata")
+    add_pairs(listing, "--tag", "only with this tag")
+    add_pairs(listing, "--metadata", "only with this metadata")
     listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
-    listing.add_argument("--reverse", action="store_true", help="reverse the order")
+    add_flag(listing, "--reverse", "reverse the order")
 
-    show = add_command(
-        group,
-        "show",
-        show_job,
-        "show a job, its state and its results",
-        examples=["dkron job show backup --format yaml > backup.yml"],
-    )
+    show = group.add_command("show", show_job, "show a job, its state and its results")
+    show.examples = ["dkron job show backup --format yaml > backup.yml"]
     show.add_argument("name", metavar="JOB")
 
-    delete = add_command(
-        group, "delete", delete_jobs, "delete jobs with their history", examples=["dkron job delete old-report"]
-    )
+    delete = group.add_command("delete", delete_jobs, "delete jobs with their history")
+    delete.examples = ["dkron job delete old-report"]
     delete.add_argument("names", metavar="JOB", nargs="+")
 
-    take = add_command(
-        group,
-        "take",
-        take_job,
-        "take a job over from the job directory",
-        details="You can then change and delete it. While the directory defines it too, its server reports a conflict.",
+    take = group.add_command("take", take_job, "take a job over from the job directory")
+    take.details = (
+        "You can then change and delete it. While the directory defines it too, its server reports a conflict."
     )
     take.add_argument("name", metavar="JOB")
 
-    toggle = add_command(group, "toggle", toggle_job, "disable an enabled job, or enable a disabled one")
+    toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
 
-    upcoming = add_command(
-        group,
-        "next",
-        list_next_fires,
-        "show the next fires of a job, in its time zone",
-        examples=["dkron job next backup --count 20"],
-    )
+    upcoming = group.add_command("next", list_next_fires, "show the next fires of a job, in its time zone")
+    upcoming.examples = ["dkron job next backup --count 20"]
     upcoming.add_argument("name", metavar="JOB")
-    upcoming.add_argument("--count", type=parse_count, default=5, metavar="N", help="how many (default: 5)")
+    add_count(upcoming, "--count", "N", "how many", default=5)
 
-    explain = add_command(
-        group,
-        "explain",
-        explain_job,
-        "explain why a job ran, did not run, ran late or will run, and who was told",
-        examples=[
-            "dkron job explain backup",
-            "dkron job explain backup --at 2026-11-20T02:30",
-        ],
+    explain = group.add_command(
+        "explain", explain_job, "explain why a job ran, did not run, ran late or will run, and who was told"
     )
+    explain.examples = ["dkron job explain backup", "dkron job explain backup --at 2026-11-20T02:30"]
     explain.add_argument("name", metavar="JOB")
-    explain.add_argument(
+    add_time(
+        explain,
         "--at",
-        type=parse_time,
-        metavar="TIME",
-        help="RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
+        "RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
         "(default: the next fire, and who was told of the newest failure)",
     )
 
@@ -125,32 +100,27 @@ def _get_last_result_time(job: Job) -> str | None:
 
 def build_job_listing(now: datetime) -> Listing:
     return Listing(
-        (
-            Column("NAME", "name", keep_whole=True),
-            Column("STATE", describe_job_state, style=state_style),
-            Column("SCHEDULE", lambda job: _format_schedules(job) or describe_parents(job), drop_rank=1, min_width=12),
-            Column("NEXT", lambda job: format_relative(None if job["disabled"] else job["next"], now), drop_rank=2),
-            Column("LAST", lambda job: format_relative(_get_last_result_time(job), now), drop_rank=3),
-            Column("CHECK", lambda job: job.get("check", ""), drop_rank=4, style=state_style),
-            Column("OK", lambda job: str(job["success_count"]), drop_rank=4, align_right=True),
-            Column(
-                "FAILED",
-                lambda job: str(job["error_count"] + job.get("missed_count", 0)),
-                drop_rank=4,
-                align_right=True,
-                style=lambda text: "red" if text != "0" else "",
-            ),
-            Column("ZONE", "timezone", drop_rank=5),
-            Column("TAGS", lambda job: format_pairs(job["tags"]), drop_rank=6),
-            Column("EXECUTOR", "executor", drop_rank=7),
-            Column("OWNER", "owner", drop_rank=8),
-            Column("COMMAND", _get_command, drop_rank=9, min_width=20),
+        Column("NAME", "name", keep_whole=True),
+        Column("STATE", describe_job_state, style=state_style),
+        Column("SCHEDULE", lambda job: _format_schedules(job) or describe_parents(job), drop_rank=1, min_width=12),
+        Column("NEXT", lambda job: format_relative(None if job["disabled"] else job["next"], now), drop_rank=2),
+        Column("LAST", lambda job: format_relative(_get_last_result_time(job), now), drop_rank=3),
+        Column("CHECK", lambda job: job.get("check", ""), drop_rank=4, style=state_style),
+        Column("OK", lambda job: str(job["success_count"]), drop_rank=4, align_right=True),
+        Column(
+            "FAILED",
+            lambda job: str(job["error_count"] + job.get("missed_count", 0)),
+            drop_rank=4,
+            align_right=True,
+            style=lambda text: "red" if text != "0" else "",
         ),
-        (
-            *("name", "status", "disabled", "running", "schedule", "timezone", "next"),
-            *("last_success", "last_error", "success_count", "error_count", "executor", "check"),
-            *("waiting", "missed_count", "last_missed", "shadow"),
-        ),
+        Column("ZONE", "timezone", drop_rank=5),
+        Column("TAGS", lambda job: format_pairs(job["tags"]), drop_rank=6),
+        Column("EXECUTOR", "executor", drop_rank=7),
+        Column("OWNER", "owner", drop_rank=8),
+        Column("COMMAND", _get_command, drop_rank=9, min_width=20),
+        keys="name status disabled running schedule timezone next last_success last_error success_count error_count "
+        "executor check waiting missed_count last_missed shadow",
     )
 
 
@@ -180,18 +150,15 @@ def list_jobs(context: CommandContext, arguments: Namespace) -> None:
 
 def show_job(context: CommandContext, arguments: Namespace) -> None:
     job = context.client.job(arguments.name)
-    detailed = (
-        context.output.format is OutputFormat.PRETTY and "silenced" in job
-    )  # servers of version 0.2 have no silences
-    context.output.print_details(
-        job, describe_job(job, context.now, context.client.silences(job["name"]) if detailed else ())
-    )
+    # Servers of 0.2.0 have no silences, and don't send `silenced`.
+    shows_silences = context.output.format is OutputFormat.PRETTY and "silenced" in job
+    silences = context.client.silences(job["name"]) if shows_silences else ()
+    context.output.print_details(job, *describe_job(job, context.now, silences))
 
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
-    context.output.print_each(
-        map(context.client.delete_job, arguments.names), lambda job: f"Deleted job {job['name']}."
-    )
+    deleted = map(context.client.delete_job, arguments.names)
+    context.output.print_each(deleted, lambda job: f"Deleted job {job['name']}.")
 
 
 def take_job(context: CommandContext, arguments: Namespace) -> None:
@@ -230,22 +197,17 @@ def explain_job(context: CommandContext, arguments: Namespace) -> None:
     verdict = explanation["verdict"].replace("_", " ")
     context.output.print_details(
         explanation,
-        [
-            Detail("Job", explanation["job"]),
-            Detail("At", format_time(explanation["at"])),
-            Detail("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
-            Detail("Because", explanation["explanation"]),
-            *_describe_recipients(explanation),
-            Detail("Before", _format_nearby_fires(explanation.get("before", ()))),  # 0.1.0 omits the field
-            Detail("After", _format_nearby_fires(explanation.get("after", ()))),
-            Detail("Due", format_time(explanation["fire_time"])),
-            Detail("Next after", format_time(explanation["next"])),
-            Detail("Definition", since),
-            Detail("  Schedule", definition.get("schedule", "")),
-            Detail("  Time zone", definition.get("timezone", "")),
-            Detail(
-                "Executions",
-                "\n".join(f"{execution['id']}  {execution['state']}" for execution in explanation["executions"]),
-            ),
-        ],
+        Detail("Job", explanation["job"]),
+        Detail("At", format_time(explanation["at"])),
+        Detail("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
+        Detail("Because", explanation["explanation"]),
+        *_describe_recipients(explanation),
+        Detail("Before", _format_nearby_fires(explanation.get("before", ()))),  # 0.1.0 omits the field
+        Detail("After", _format_nearby_fires(explanation.get("after", ()))),
+        Detail("Due", format_time(explanation["fire_time"])),
+        Detail("Next after", format_time(explanation["next"])),
+        Detail("Definition", since),
+        Detail("  Schedule", definition.get("schedule", "")),
+        Detail("  Time zone", definition.get("timezone", "")),
+        Detail("Executions", "\n".join(f"{each['id']}  {each['state']}" for each in explanation["executions"])),
     )

@@ -8,8 +8,8 @@ from argparse import Namespace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.context import CommandContext, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
     from dkronpy.features.dsari.jobs import JobDirectoryContent
@@ -17,26 +17,16 @@ if TYPE_CHECKING:
 _HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "config", "check or show a job directory (a configuration directory of dsari)")
-    check = add_command(
-        group,
-        "check",
-        check_config,
-        "check a job directory, as a server with --job-dir does",
-        details=f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys.",
-        examples=["dkron config check /etc/dsari --strict"],
-    )
-    check.add_argument("--strict", action="store_true", help="treat warnings as errors")
-    dump = add_command(
-        group,
-        "dump",
-        dump_config,
-        "show the jobs that a directory defines",
-        details=f"{_HELP_DETAILS}\nThe output can be passed to `dkron job apply`.",
-        examples=["dkron config dump /etc/dsari --raw --format json"],
-    )
-    dump.add_argument("--raw", action="store_true", help="show the merged files instead of the jobs")
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("config", "check or show a job directory (a configuration directory of dsari)")
+    check = group.add_command("check", check_config, "check a job directory, as a server with --job-dir does")
+    check.details = f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys."
+    check.examples = ["dkron config check /etc/dsari --strict"]
+    add_flag(check, "--strict", "treat warnings as errors")
+    dump = group.add_command("dump", dump_config, "show the jobs that a directory defines")
+    dump.details = f"{_HELP_DETAILS}\nThe output can be passed to `dkron job apply`."
+    dump.examples = ["dkron config dump /etc/dsari --raw --format json"]
+    add_flag(dump, "--raw", "show the merged files instead of the jobs")
     for command in (check, dump):
         command.add_argument("directory", metavar="DIR", nargs="?", type=Path)
 
@@ -47,10 +37,12 @@ def check_config(context: CommandContext, arguments: Namespace) -> None:
     for warning in warnings:
         context.warn(warning)
     if arguments.strict and warnings:
-        raise CommandError("the warnings above are errors with --strict", ExitCode.USAGE)
-    files = content.merged.files
-    groups = content.config.groups
-    counts = {"files": len(files), "jobs": len(content.jobs), "concurrency_groups": len(groups)}
+        raise UsageError("the warnings above are errors with --strict")
+    counts = {
+        "files": len(content.merged.files),
+        "jobs": len(content.jobs),
+        "concurrency_groups": len(content.config.groups),
+    }
     summary = ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in counts.items())
     context.output.print_result(counts | {"warnings": warnings}, summary)
 
@@ -72,4 +64,4 @@ def _read_directory(arguments: Namespace) -> JobDirectoryContent:
         return load_job_directory(directory, source=str(directory), now=time.time_ns())
     except DsariConfigError as error:
         problems = tuple(map(str, error.problems))
-        raise CommandError(f"the job directory {directory} is invalid", ExitCode.USAGE, problems) from error
+        raise UsageError(f"the job directory {directory} is invalid", problems) from error

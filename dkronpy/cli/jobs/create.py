@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command, add_escalation_options, add_pair_option, add_repeatable
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, print_changes
 from dkronpy.cli.jobs.secret_files import SecretFiles
@@ -53,33 +53,27 @@ the job. @- reads standard input.
 several jobs, or to keep them in files, use `dkron apply`."""
 
 
-def add_commands_to(group: Subcommands) -> None:
-    """Add `dkron job create`."""
-    create = add_command(
-        group,
-        "create",
-        create_job,
-        "create a job",
-        details=_HELP_DETAILS,
-        examples=[
-            "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
-            "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
-            "dkron job create poll --schedule '@every 5m' --command ./poll --option cwd=/srv",
-            "dkron job create mail --executor docker --option image=alpine --command 'nc -z mail 25'",
-            "dkron job create load --executor ssh --option host=db1 --option key=@id_ed25519 --command uptime",
-            "dkron job create check --executor http --option method=GET --option url=https://example.com/health",
-        ],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    create = group.add_command("create", create_job, "create a job")
+    create.details = _HELP_DETAILS
+    create.examples = [
+        "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
+        "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
+        "dkron job create poll --schedule '@every 5m' --command ./poll --option cwd=/srv",
+        "dkron job create mail --executor docker --option image=alpine --command 'nc -z mail 25'",
+        "dkron job create load --executor ssh --option host=db1 --option key=@id_ed25519 --command uptime",
+        "dkron job create check --executor http --option method=GET --option url=https://example.com/health",
+    ]
     create.add_argument("name", metavar="NAME")
     create.add_argument("--command", metavar="COMMAND", help="what to run")
     create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="what runs it (default: shell)")
-    add_pair_option(create, "--option", "an option of the executor", "NAME=VALUE")
+    add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
     starts = create.add_mutually_exclusive_group()
     starts.add_argument("--schedule", metavar="SCHEDULE", help="when it runs, such as '0 2 * * *' or '@every 5m'")
     add_repeatable(starts, "--after", "JOB", "run it after each success of this job")
     create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
-    add_pair_option(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
-    add_pair_option(create, "--env", "an environment variable")
+    add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
+    add_pairs(create, "--env", "an environment variable")
     create.add_argument("--timeout", metavar="DURATION", help="end a run that takes longer, such as 10m")
     create.add_argument(
         "--fail-if", metavar="CONDITION", help="with the executor sql: fail if its rows are like this, as in 'rows > 0'"
@@ -92,23 +86,18 @@ def add_commands_to(group: Subcommands) -> None:
     )
     create.add_argument("--level", choices=["normal", "urgent"], help="urgent: also tell while a channel is quiet")
     add_escalation_options(create)
-    create.add_argument("--disabled", action="store_true", default=None, help="don't run it by its schedule yet")
-    create.add_argument(
-        "--shadow", action="store_true", default=None, help="only record when and where it would run, and start nothing"
-    )
-    add_pair_option(create, "--set", "any other field", "FIELD=VALUE")
-    create.add_argument("--dry-run", action="store_true", help="only check it, and show the job and its next fires")
+    add_flag(create, "--disabled", "don't run it by its schedule yet", default=None)
+    add_flag(create, "--shadow", "only record when and where it would run, and start nothing", default=None)
+    add_pairs(create, "--set", "any other field", "FIELD=VALUE")
+    add_flag(create, "--dry-run", "only check it, and show the job and its next fires")
 
 
 def create_job(context: CommandContext, arguments: Namespace) -> None:
     name = arguments.name
     executor = _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
-    job = _build_definition(
-        arguments,
-        files.resolve("--option", arguments.option, _get_option_types(executor)),
-        files.resolve("--env", arguments.env, {}),
-    )
+    options = files.resolve("--option", arguments.option, _get_option_types(executor))
+    job = _build_definition(arguments, options, files.resolve("--env", arguments.env, {}))
     exists_error = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
     try:
         preview = check_job(context, job, [*files.secrets])
@@ -117,7 +106,7 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
             too_old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
             raise CommandError(f"{too_old}: upgrade it, or use `dkron secret set`") from error
         problems = tuple(f"{_find_option(field)}: {message}" for field, message in error.errors)
-        raise CommandError(f"job {name} was not created", ExitCode.USAGE, problems) from error
+        raise UsageError(f"job {name} was not created", problems) from error
     if "problem" in preview:
         raise CommandError(f"job {name} was not created: {preview['problem']}")
     if preview["action"] != "created":
@@ -138,9 +127,8 @@ def create_job(context: CommandContext, arguments: Namespace) -> None:
     shadow = created.get("shadow")
     hint = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
-    context.output.print_result(
-        created, f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}"
-    )
+    message = f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}"
+    context.output.print_result(created, message)
     for warning in preview.get("warnings", ()):
         context.warn(f"warning: {_find_option(warning['field'])}: {warning['message']}")
 

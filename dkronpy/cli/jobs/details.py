@@ -8,8 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.output import Detail, format_pairs, state_style
-from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment
-from dkronpy.core.values.units import format_approximate_duration
+from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment, format_seconds
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob, Job, Silence
@@ -44,8 +43,7 @@ def describe_parents(job: Job) -> str:
 
 
 def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Detail]:
-    """Return the lines of `dkron job show`. Most defaults are left out. `silences` are the silences that name the
-    job."""
+    """Return the lines of `dkron job show`, without most defaults. `silences` are the silences that name the job."""
     with_age = partial(format_moment, now=now)
     state = describe_job_state(job)
     check = job.get("check", "")
@@ -53,6 +51,8 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
     outage = job.get("outage")
     problem = outage and ("blocked by a job above it" if outage.get("blocked") else outage["problem"])
     missed = f", {job['missed_count']} missed" if job.get("missed_count") else ""
+    email = f"<{job['owner_email']}>" if job["owner_email"] else ""
+    processors = job["processors"] or {}
     return [
         Detail("Name", job["name"]),
         Detail("Display name", job["displayname"]),
@@ -71,21 +71,14 @@ def describe_job(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> l
         Detail("Last failure", with_age(job["last_error"])),
         Detail("Last missed", with_age(job.get("last_missed"))),
         Detail("Executions", f"{job['success_count']} succeeded, {job['error_count']} failed{missed}"),
-        Detail(
-            "Usually takes", "" if (usual := job.get("usual_seconds")) is None else format_approximate_duration(usual)
-        ),
-        Detail(
-            "Owner", " ".join(filter(None, (job["owner"], f"<{job['owner_email']}>" if job["owner_email"] else "")))
-        ),
+        Detail("Usually takes", format_seconds(job.get("usual_seconds"))),
+        Detail("Owner", " ".join(filter(None, (job["owner"], email)))),
         *_describe_notifications(job.get("notify") or {}),
         Detail("Tags", format_pairs(job["tags"])),
         Detail("Metadata", format_pairs(job["metadata"])),
         Detail("Executor", job["executor"]),
         *(Detail(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
-        *(
-            Detail(f"Processor {name}", format_pairs(config) or "on")
-            for name, config in (job["processors"] or {}).items()
-        ),
+        *(Detail(f"Processor {name}", format_pairs(config) or "on") for name, config in processors.items()),
         *(Detail(f"Parameter {each['name']}", _describe_parameter(each)) for each in job.get("parameters", ())),
         *_describe_run_policies(job),
         Detail("Dependents", ", ".join(job["dependent_jobs"] or ())),

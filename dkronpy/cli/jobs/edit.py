@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.jobs.apply import InvalidJobError, check_job, format_diff, print_changes
 from dkronpy.client import Conflict, Job
 
@@ -26,16 +26,10 @@ _EDITOR_INSTRUCTIONS: Final = (
 _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`."
 
 
-def add_commands_to(group: Subcommands) -> None:
-    """Add `dkron job edit`."""
-    edit = add_command(
-        group,
-        "edit",
-        edit_job,
-        "change a job in an editor",
-        details=_HELP_DETAILS,
-        examples=["dkron job edit backup", "EDITOR='code --wait' dkron job edit backup"],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    edit = group.add_command("edit", edit_job, "change a job in an editor")
+    edit.details = _HELP_DETAILS
+    edit.examples = ["dkron job edit backup", "EDITOR='code --wait' dkron job edit backup"]
     edit.add_argument("name", metavar="JOB")
 
 

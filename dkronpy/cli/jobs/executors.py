@@ -7,30 +7,27 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Detail, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Executor, ExecutorOption
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "executor", "show what jobs can run: commands, requests, containers, …")
-    add_command(group, "list", list_executors, "list the executors, and the nodes that can run them")
-    show = add_command(
-        group, "show", show_executor, "show an executor and its options", examples=["dkron executor show http"]
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("executor", "show what jobs can run: commands, requests, containers, …")
+    group.add_command("list", list_executors, "list the executors, and the nodes that can run them")
+    show = group.add_command("show", show_executor, "show an executor and its options")
+    show.examples = ["dkron executor show http"]
     show.add_argument("executor", metavar="EXECUTOR")
 
 
 _LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("NODES", lambda executor: join_names(executor["nodes"], 5) or "none"),
-        Column("PACKAGE", "package", drop_rank=1),
-        Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], drop_rank=2, min_width=20),
-    ),
-    ("name", "nodes", "package", "description"),
+    Column("NAME", "name", keep_whole=True),
+    Column("NODES", lambda executor: join_names(executor["nodes"], 5) or "none"),
+    Column("PACKAGE", "package", drop_rank=1),
+    Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], drop_rank=2, min_width=20),
+    keys="name nodes package description",
 )
 
 
@@ -42,15 +39,13 @@ def show_executor(context: CommandContext, arguments: Namespace) -> None:
     executor = context.client.executor(arguments.executor)
     context.output.print_details(
         executor,
-        [
-            Detail("Executor", executor["name"]),
-            Detail("Description", executor["description"]),
-            Detail("Package", executor["package"]),
-            Detail("Nodes", ", ".join(executor["nodes"]) or "none"),
-            Detail("Options", "" if executor["options"] else "none"),
-            *(Detail(f"  {option['name']}", _describe_option(option)) for option in executor["options"]),
-            Detail("Create a job", _build_example_command(executor)),
-        ],
+        Detail("Executor", executor["name"]),
+        Detail("Description", executor["description"]),
+        Detail("Package", executor["package"]),
+        Detail("Nodes", ", ".join(executor["nodes"]) or "none"),
+        Detail("Options", "" if executor["options"] else "none"),
+        *(Detail(f"  {option['name']}", _describe_option(option)) for option in executor["options"]),
+        Detail("Create a job", _build_example_command(executor)),
     )
 
 

@@ -8,24 +8,19 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.jobs.details import describe_idle_state
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob
 
-_EDGE_LISTING = Listing((), ("parent", "job", "on", "require", "window", "met"))
+_EDGE_LISTING = Listing(keys="parent job on require window met")
 
 
-def add_commands_to(group: Subcommands) -> None:
-    command = add_command(
-        group,
-        "graph",
-        show_graph,
-        "show which jobs depend on which, and what they still wait for",
-        details="With JOB, shows only that job, its direct and indirect parents, and its dependents.",
-        examples=["dkron job graph", "dkron job graph report"],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command("graph", show_graph, "show which jobs depend on which, and what they still wait for")
+    command.details = "With JOB, shows only that job, its direct and indirect parents, and its dependents."
+    command.examples = ["dkron job graph", "dkron job graph report"]
     command.add_argument("name", metavar="JOB", nargs="?")
 
 
@@ -58,8 +53,7 @@ def _list_edges(jobs: Mapping[str, GraphJob]) -> Iterator[dict[str, object]]:
 def _render_tree(
     job: GraphJob, jobs: Mapping[str, GraphJob], shown: set[str], prefix: str, indent: str
 ) -> Iterator[tuple[str, str]]:
-    """Yield (line, style) pairs for a job and its dependents. A job that is already in `shown` is not expanded
-    again."""
+    """Yield (line, style) pairs for a job and its dependents. A job that is in `shown` is not expanded again."""
     state = "running" if job["running"] else describe_idle_state(job)
     is_repeat = job["name"] in shown
     details = "see above" if is_repeat else "; ".join(filter(None, (state, _describe_conditions(job))))

@@ -7,44 +7,37 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
     from dkronpy.client import GroupUse
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "group", "manage concurrency groups: limits on the runs of several jobs")
-    add_command(group, "list", list_groups, "list concurrency groups, with the jobs that run and wait")
-    show = add_command(group, "show", show_group, "show a concurrency group")
-    define = add_command(
-        group,
-        "set",
-        define_group,
-        "create or change a concurrency group",
-        details="Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run.",
-        examples=["dkron group set database --max 3"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("group", "manage concurrency groups: limits on the runs of several jobs")
+    group.add_command("list", list_groups, "list concurrency groups, with the jobs that run and wait")
+    show = group.add_command("show", show_group, "show a concurrency group")
+    define = group.add_command("set", define_group, "create or change a concurrency group")
+    define.details = "Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run."
+    define.examples = ["dkron group set database --max 3"]
     define.add_argument(
         "--max", type=int, required=True, metavar="NUMBER", help="how many runs can be in flight at once"
     )
     define.add_argument("--description", default="", metavar="TEXT")
-    delete = add_command(group, "delete", undefine_group, "delete a concurrency group; it then allows one run")
+    delete = group.add_command("delete", undefine_group, "delete a concurrency group; it then allows one run")
     for command in (define, delete):
-        command.add_argument("--take", action="store_true", help="take it over from the job directory")
+        add_flag(command, "--take", "take it over from the job directory")
     for command in (show, define, delete):
         command.add_argument("group", metavar="GROUP")
 
 
 _LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("MAX", lambda group: str(group["max"])),
-        Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
-        Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
-        Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
-    ),
-    ("name", "max", "defined", "running", "waiting", "description"),
+    Column("NAME", "name", keep_whole=True),
+    Column("MAX", lambda group: str(group["max"])),
+    Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
+    Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
+    Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
+    keys="name max defined running waiting description",
 )
 
 

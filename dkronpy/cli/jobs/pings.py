@@ -5,21 +5,20 @@ from __future__ import annotations
 from argparse import Namespace
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 
 
-def add_commands_to(group: Subcommands) -> None:
-    command = add_command(
-        group,
-        "ping",
-        print_ping_url,
-        "print the URL at which a job that runs elsewhere reports its runs",
-        details="A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. "
-        "It needs no token, so keep the URL secret.",
-        examples=["dkron job ping backup", 'curl -fsS -m 10 --retry 5 "$(dkron job ping backup)"'],
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command(
+        "ping", print_ping_url, "print the URL at which a job that runs elsewhere reports its runs"
     )
+    command.details = (
+        "A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. It "
+        "needs no token, so keep the URL secret."
+    )
+    command.examples = ["dkron job ping backup", 'curl -fsS -m 10 --retry 5 "$(dkron job ping backup)"']
     command.add_argument("name", metavar="JOB")
-    command.add_argument("--renew", action="store_true", help="make a new URL; the old one no longer works")
+    add_flag(command, "--renew", "make a new URL; the old one no longer works")
 
 
 def print_ping_url(context: CommandContext, arguments: Namespace) -> None:

@@ -7,9 +7,9 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count
+from dkronpy.cli.base.parser import CommandParser, add_count
 from dkronpy.cli.base.terminal import format_relative
 
 if TYPE_CHECKING:
@@ -26,13 +26,11 @@ _DAYLIGHT_SAVING_NOTES: Final = {
 
 def build_fire_listing(now: datetime) -> Listing:
     return Listing(
-        (
-            Column("LOCAL TIME", "local", keep_whole=True),
-            Column("WHEN", lambda fire: format_relative(fire["time"], now), drop_rank=2),
-            Column("UTC", "time", drop_rank=3),
-            Column("DAYLIGHT SAVING", _describe_daylight_saving, drop_rank=1, style="yellow"),
-        ),
-        ("time", "local", "dst"),
+        Column("LOCAL TIME", "local", keep_whole=True),
+        Column("WHEN", lambda fire: format_relative(fire["time"], now), drop_rank=2),
+        Column("UTC", "time", drop_rank=3),
+        Column("DAYLIGHT SAVING", _describe_daylight_saving, drop_rank=1, style="yellow"),
+        keys="time local dst",
     )
 
 
@@ -48,20 +46,15 @@ def _describe_daylight_saving(fire: Fire) -> str:
 # ---- `dkron schedule preview`: show when a schedule fires, without a job.
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "schedule", "test schedules")
-    preview = add_command(
-        group,
-        "preview",
-        preview_schedule,
-        "show when a schedule fires",
-        details="With several schedules, shows the fires of all of them, as one job would have them.",
-        examples=[
-            "dkron schedule preview '30 2 * * MON-FRI' --timezone Europe/Berlin",
-            "dkron schedule preview 'H H * * *' --name backup --spread 10m",
-            "dkron schedule preview 'RRULE:FREQ=MONTHLY;BYDAY=-1FR;BYHOUR=18'",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("schedule", "test schedules")
+    preview = group.add_command("preview", preview_schedule, "show when a schedule fires")
+    preview.details = "With several schedules, shows the fires of all of them, as one job would have them."
+    preview.examples = [
+        "dkron schedule preview '30 2 * * MON-FRI' --timezone Europe/Berlin",
+        "dkron schedule preview 'H H * * *' --name backup --spread 10m",
+        "dkron schedule preview 'RRULE:FREQ=MONTHLY;BYDAY=-1FR;BYHOUR=18'",
+    ]
     preview.add_argument("schedules", metavar="SCHEDULE", nargs="+")
     preview.add_argument("--timezone", metavar="ZONE", default="", help="an IANA time zone (default: the cluster's)")
     preview.add_argument("--name", metavar="JOB", default="", help="the job's name, from which H, R and ~ are derived")
@@ -69,14 +62,14 @@ def add_commands(commands: Subcommands) -> None:
     preview.add_argument(
         "--spread", metavar="DURATION", default="0s", help="delay the fires by up to this much, derived from the name"
     )
-    preview.add_argument("--count", type=parse_count, default=5, metavar="N", help="how many (default: 5)")
+    add_count(preview, "--count", "N", "how many", default=5)
 
 
 def preview_schedule(context: CommandContext, arguments: Namespace) -> None:
     texts: list[str] = arguments.schedules
     # The shell splits an unquoted crontab schedule into several arguments.
     if len(texts) > 1 and re.fullmatch(r"[\d*/,-]+", texts[0]):
-        raise CommandError("put the schedule in quotes: '30 2 * * *'", ExitCode.USAGE)
+        raise UsageError("put the schedule in quotes: '30 2 * * *'")
     definition = {
         **({"schedule": texts[0]} if len(texts) == 1 else {"schedules": [{"schedule": text} for text in texts]}),
         **{field: getattr(arguments, field) for field in ("timezone", "name", "hash", "spread")},

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.files import display_name, read_input_file
 from dkronpy.client import ClientError, Conflict, Refused
 
@@ -59,10 +59,10 @@ class SecretFiles:
             return text
         value = read_input_file(str(Path.home() / file[2:]) if file.startswith("~/") else file)
         if not value.strip():
-            raise CommandError(f"{option}: {display_name(file)} is empty", ExitCode.USAGE)
-        self._names = self._names or UniqueNameGenerator(
-            f"{self._job}-", (each["name"] for each in self._context.client.secrets())
-        )
+            raise UsageError(f"{option}: {display_name(file)} is empty")
+        if self._names is None:
+            existing = (each["name"] for each in self._context.client.secrets())
+            self._names = UniqueNameGenerator(f"{self._job}-", existing)
         secret = self._names.generate(name)
         self.secrets[secret] = NewSecret(option, value.removesuffix("\n").removesuffix("\r"))
         return secret_placeholder(secret)
@@ -94,6 +94,6 @@ class SecretFiles:
             if error.status != 400:
                 raise
             problems = tuple(f"{secret.option}: {each.message}" for each in error.errors)
-            raise CommandError(f"job {self._job} was not created", ExitCode.USAGE, problems) from error
+            raise UsageError(f"job {self._job} was not created", problems) from error
         for warning in stored.get("warnings", ()):
             self._context.note(f"dkron: warning: {secret.option}: {warning['message']}")

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import sys
 from argparse import Namespace
-from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.files import read_input_file
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import format_time
-
-if TYPE_CHECKING:
-    pass
 
 _HELP_DETAILS = """\
 The value is read from standard input, or from a prompt in a terminal. One line
@@ -23,39 +19,34 @@ Jobs name the secret in their environment, as in env: {PASSWORD: {secret: NAME}}
 They get a changed value from their next run on."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "secret", "manage the secrets of jobs, such as passwords")
-    add_command(group, "list", list_secrets, "list the secrets, and the jobs that use them")
-    change = add_command(
-        group,
-        "set",
-        set_secret,
-        "create a secret, or change its value",
-        details=_HELP_DETAILS,
-        examples=["dkron secret set db-password", "dkron secret set deploy-key --description 'for git' < id_ed25519"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("secret", "manage the secrets of jobs, such as passwords")
+    group.add_command("list", list_secrets, "list the secrets, and the jobs that use them")
+    change = group.add_command("set", set_secret, "create a secret, or change its value")
+    change.details = _HELP_DETAILS
+    change.examples = [
+        "dkron secret set db-password",
+        "dkron secret set deploy-key --description 'for git' < id_ed25519",
+    ]
     change.add_argument("--description", metavar="TEXT")
-    delete = add_command(group, "delete", delete_secret, "delete a secret that no job uses")
+    delete = group.add_command("delete", delete_secret, "delete a secret that no job uses")
     for command in (change, delete):
         command.add_argument("secret", metavar="SECRET")
 
 
 _LISTING = Listing(
-    (
-        Column("NAME", "name", keep_whole=True),
-        Column("USED BY", "jobs"),
-        Column("CHANGED", lambda secret: format_time(secret["updated_at"]), drop_rank=1),
-        Column("BY", "updated_by", drop_rank=2),
-        Column("DESCRIPTION", "description", drop_rank=3),
-    ),
-    ("name", "jobs", "updated_at", "updated_by", "description"),
+    Column("NAME", "name", keep_whole=True),
+    Column("USED BY", "jobs"),
+    Column("CHANGED", lambda secret: format_time(secret["updated_at"]), drop_rank=1),
+    Column("BY", "updated_by", drop_rank=2),
+    Column("DESCRIPTION", "description", drop_rank=3),
+    keys="name jobs updated_at updated_by description",
 )
 
 
 def list_secrets(context: CommandContext, _arguments: Namespace) -> None:
-    context.output.print_rows(
-        context.client.secrets(), _LISTING, "No secrets. Create one: dkron secret set db-password"
-    )
+    empty = "No secrets. Create one: dkron secret set db-password"
+    context.output.print_rows(context.client.secrets(), _LISTING, empty)
 
 
 def set_secret(context: CommandContext, arguments: Namespace) -> None:
@@ -75,7 +66,7 @@ def _read_value(name: str) -> str:
     else:
         value = read_input_file("-").removesuffix("\n")
     if not value:
-        raise CommandError("the value is empty: type it, or write it to standard input", ExitCode.USAGE)
+        raise UsageError("the value is empty: type it, or write it to standard input")
     return value
 
 

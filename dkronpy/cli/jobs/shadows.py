@@ -4,13 +4,10 @@ compared with its counterpart, the same job in the scheduler that the user migra
 from __future__ import annotations
 
 from argparse import Namespace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.parser import Subcommands, add_command
-
-if TYPE_CHECKING:
-    pass
+from dkronpy.cli.base.parser import CommandParser, add_flag
 
 _HELP_DETAILS: Final = """\
 The fires of a shadow are recorded with the nodes on which they would have run.
@@ -20,17 +17,12 @@ This only changes the job here. `dkron take` and `dkron give-back` also stop and
 resume it in its old scheduler, so that no fire runs twice or is missed."""
 
 
-def add_commands_to(group: Subcommands) -> None:
-    command = add_command(
-        group,
-        "shadow",
-        set_shadows,
-        "make jobs shadows, which start nothing, or let them run",
-        details=_HELP_DETAILS,
-        examples=["dkron job shadow backup", "dkron job shadow backup --off"],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command("shadow", set_shadows, "make jobs shadows, which start nothing, or let them run")
+    command.details = _HELP_DETAILS
+    command.examples = ["dkron job shadow backup", "dkron job shadow backup --off"]
     command.add_argument("names", metavar="JOB", nargs="+")
-    command.add_argument("--off", action="store_true", help="let them run from their next fire on")
+    add_flag(command, "--off", "let them run from their next fire on")
 
 
 def set_shadows(context: CommandContext, arguments: Namespace) -> None:

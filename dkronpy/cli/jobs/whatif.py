@@ -6,8 +6,8 @@ import argparse
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable, parse_time
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable, add_time
 from dkronpy.cli.jobs.apply import locate_problem, read_files, split_documents
 from dkronpy.client import NotFound, Refused
 
@@ -33,37 +33,27 @@ _IGNORED_KINDS: Final = ("group", "channel", "role", "settings")
 """The kinds of documents that don't decide when jobs run."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    command = add_command(
-        commands,
-        "whatif",
-        what_if,
-        "show which runs a change would add, remove or move",
-        details=_HELP_DETAILS,
-        examples=[
-            "dkron whatif jobs/ --markdown",
-            "dkron whatif --job backup --schedule '0 3 * * *'",
-            "dkron whatif --timezone Europe/Berlin",
-            "dkron whatif --away app1 --on sunday",
-        ],
-    )
+def add_commands(commands: CommandParser) -> None:
+    command = commands.add_command("whatif", what_if, "show which runs a change would add, remove or move")
+    command.details = _HELP_DETAILS
+    command.examples = [
+        "dkron whatif jobs/ --markdown",
+        "dkron whatif --job backup --schedule '0 3 * * *'",
+        "dkron whatif --timezone Europe/Berlin",
+        "dkron whatif --away app1 --on sunday",
+    ]
     command.add_argument("files", metavar="FILE", nargs="*")
     changes = command.add_argument_group("changes")
-    for option, metavar, about in (
-        ("--job", "JOB", "the job that gets --schedule or --timezone"),
-        ("--delete", "JOB", "a job that is deleted, or calendar/NAME"),
-        ("--away", "NODE", "a node that is out of service during the period"),
-    ):
-        add_repeatable(changes, option, metavar, about, default=[])
+    add_repeatable(changes, "--job", "JOB", "the job that gets --schedule or --timezone", default=[])
+    add_repeatable(changes, "--delete", "JOB", "a job that is deleted, or calendar/NAME", default=[])
+    add_repeatable(changes, "--away", "NODE", "a node that is out of service during the period", default=[])
     changes.add_argument("--schedule", help="another schedule for --job")
     changes.add_argument("--timezone", metavar="ZONE", help="another zone for --job, or else for all jobs without one")
     period = command.add_argument_group("period (default: the next 31 days)")
-    period.add_argument(
-        "--from", dest="start", metavar="TIME", type=parse_time, help="such as 2026-11-21T07:30, or +2d"
-    )
-    period.add_argument("--to", dest="end", metavar="TIME", type=parse_time, help="such as 2026-11-22, or +90d")
+    add_time(period, "--from", "such as 2026-11-21T07:30, or +2d", dest="start")
+    add_time(period, "--to", "such as 2026-11-22, or +90d", dest="end")
     period.add_argument("--on", metavar="DAY", help="one day: a date, a weekday, today or tomorrow")
-    command.add_argument("--markdown", action="store_true", help="print Markdown, for a pull request's comment")
+    add_flag(command, "--markdown", "print Markdown, for a pull request's comment")
 
 
 def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
@@ -98,19 +88,19 @@ def what_if(context: CommandContext, arguments: argparse.Namespace) -> None:
             raise
         for field, message in error.errors:
             problems.append(locate_problem(_OPTIONS_BY_FIELD.get(field.partition(".")[0], field), message, jobs))
-    raise CommandError("the question has errors", ExitCode.USAGE, tuple(problems))
+    raise UsageError("the question has errors", problems)
 
 
 def _validate_options(arguments: argparse.Namespace) -> None:
     """Raise CommandError unless the options describe a change and don't contradict each other."""
     if arguments.schedule and not arguments.job:
-        raise CommandError("say which job gets the schedule: add --job JOB", ExitCode.USAGE)
+        raise UsageError("say which job gets the schedule: add --job JOB")
     if arguments.job and not (arguments.schedule or arguments.timezone):
-        raise CommandError("say what changes in the job: add --schedule or --timezone", ExitCode.USAGE)
+        raise UsageError("say what changes in the job: add --schedule or --timezone")
     if not (arguments.files or arguments.job or arguments.timezone or arguments.delete or arguments.away):
-        raise CommandError("name a change: a file, --job, --timezone, --delete or --away", ExitCode.USAGE)
+        raise UsageError("name a change: a file, --job, --timezone, --delete or --away")
     if arguments.on and (arguments.start or arguments.end):
-        raise CommandError("--on names the whole period: remove it, or --from and --to", ExitCode.USAGE)
+        raise UsageError("--on names the whole period: remove it, or --from and --to")
 
 
 def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]:
@@ -126,9 +116,9 @@ def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str |
         start, end = (datetime.combine(day + timedelta(days), time()).astimezone().isoformat() for days in (0, 1))
     except (ValueError, OverflowError):
         fix = "write a date such as 2026-12-24, a weekday, today or tomorrow"
-        raise CommandError(f"--on: {arguments.on!r} is not a day: {fix}", ExitCode.USAGE) from None
+        raise UsageError(f"--on: {arguments.on!r} is not a day: {fix}") from None
     if day < today:
-        raise CommandError(f"--on: {day} has passed: write {today} or a later day", ExitCode.USAGE)
+        raise UsageError(f"--on: {day} has passed: write {today} or a later day")
     return {"from": start, "to": end}
 
 

@@ -45,7 +45,7 @@ def print_report(context: CommandContext, report: WhatIf) -> None:
         output.print_data(report)
     elif output.format is OutputFormat.TABULAR:
         rows = [*({**job, **job["effects"]} for job in report["jobs"]), *report["dependents"]]
-        output.print_rows(rows, Listing((), ("name", "before", "after", *_EFFECT_VERBS, "parents")), "")
+        output.print_rows(rows, Listing(keys=f"name before after {' '.join(_EFFECT_VERBS)} parents"), "")
         if not report["complete"]:
             context.note(f"dkron: the {_explain_truncation(report)}")
     else:
@@ -102,12 +102,9 @@ def _build_tables(report: WhatIf) -> list[_ReportTable]:
     if busiest := report.get("busiest"):
         minutes = {minute["time"]: minute for minute in (*busiest["before"], *busiest["after"])}
         rows = sorted(minutes.values(), key=lambda minute: (-max(minute["before"], minute["after"]), minute["time"]))
-        note = (
-            "" if busiest["to"] == report["to"] else f"Minutes after {_format_minute(busiest['to'])} were not counted."
-        )
-        sections.append(
-            _ReportTable([Column("BUSIEST MINUTES", lambda row: _format_minute(row["time"])), *counts], rows, note)
-        )
+        note = f"Minutes after {_format_minute(busiest['to'])} were not counted."
+        columns = [Column("BUSIEST MINUTES", lambda row: _format_minute(row["time"])), *counts]
+        sections.append(_ReportTable(columns, rows, "" if busiest["to"] == report["to"] else note))
     return [section for section in sections if section.rows]
 
 

@@ -10,9 +10,9 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError, as_usage_error
 from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.base.terminal import format_time, wrap_text
 from dkronpy.core.values.units import format_approximate_duration, parse_duration
 from dkronpy.util.plain_text import join_names
@@ -41,22 +41,21 @@ _COUNT_LABELS: Final = {
 }
 
 
-def add_commands(commands: Subcommands) -> None:
-    command = add_command(
-        commands,
-        "compare",
-        compare_jobs,
-        "compare jobs with what their old scheduler did",
-        details=_HELP_DETAILS,
-        examples=["dkron compare --agreed-for 1d", "dkron take $(dkron compare --green)", "dkron compare --log syslog"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    command = commands.add_command("compare", compare_jobs, "compare jobs with what their old scheduler did")
+    command.details = _HELP_DETAILS
+    command.examples = [
+        "dkron compare --agreed-for 1d",
+        "dkron take $(dkron compare --green)",
+        "dkron compare --log syslog",
+    ]
     command.add_argument("names", metavar="JOB", nargs="*", help="show these jobs with their differences")
     command.add_argument(
         "--agreed-for", default="", metavar="DURATION", help="how long a green job must have agreed (default: 7d)"
     )
     action = command.add_mutually_exclusive_group()
-    action.add_argument("--green", action="store_true", help="only print the names of the green jobs")
-    action.add_argument("--forget", action="store_true", help="end the comparison of these jobs")
+    add_flag(action, "--green", "only print the names of the green jobs")
+    add_flag(action, "--forget", "end the comparison of these jobs")
     add_repeatable(
         command, "--log", "FILE", "first read a copy of the old scheduler's records; - is standard input", default=[]
     )
@@ -68,7 +67,6 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
     _validate_options(arguments)
     client = context.client
     names = list(dict.fromkeys(arguments.names))
-    agreed_for = arguments.agreed_for
     if arguments.forget:
         _forget_counterparts(context, names)
         return ExitCode.OK
@@ -78,15 +76,15 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
         send_logs(context, arguments.log, names, node=arguments.node, timezone=arguments.timezone)
     if stale_reason := client.refresh_comparisons():
         context.warn(f"this may not be current: {stale_reason}")
-    details = [client.comparison(name, agreed_for=agreed_for) for name in names]
-    shown: Sequence[Comparison] = details or client.comparisons(agreed_for=agreed_for)
+    details = [client.comparison(name, agreed_for=arguments.agreed_for) for name in names]
+    shown: Sequence[Comparison] = details or client.comparisons(agreed_for=arguments.agreed_for)
     green = [row["job"] for row in shown if row["status"] == "green"]
     if arguments.green:
         context.output.print_result(green, "\n".join(green))
     elif details and context.output.format is OutputFormat.PRETTY:
         for number, row in enumerate(details):
             context.output.write("\n" if number else "")
-            context.output.print_details(row, _describe_comparison(row))
+            context.output.print_details(row, *_describe_comparison(row))
     else:
         _print_table(context, shown)
     if ran_twice := [row["job"] for row in shown if (row["difference"] or {}).get("kind") == "twice"]:
@@ -97,9 +95,9 @@ def compare_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
 
 def _validate_options(arguments: Namespace) -> None:
     if (arguments.node or arguments.timezone) and not arguments.log:
-        raise CommandError("--node and --timezone belong to --log", ExitCode.USAGE)
+        raise UsageError("--node and --timezone belong to --log")
     if arguments.forget and (arguments.log or not arguments.names):
-        raise CommandError("--forget takes the names of jobs, and no --log", ExitCode.USAGE)
+        raise UsageError("--forget takes the names of jobs, and no --log")
     with as_usage_error("--agreed-for: "):
         parse_duration(arguments.agreed_for or "0s")
 
@@ -136,9 +134,8 @@ def _print_table(context: CommandContext, comparisons: Sequence[Comparison]) -> 
         for line in wrap_text(sanitize(summary), max(output.terminal.size[0] - 2, 20)):
             output.print_line(f"  {line}")
     output.print_line()
-    output.print_line(
-        ", ".join(f"{status}: {count}" for status, count in Counter(map(_format_status, comparisons)).items())
-    )
+    counts = Counter(map(_format_status, comparisons))
+    output.print_line(", ".join(f"{status}: {count}" for status, count in counts.items()))
 
 
 def _format_status(comparison: Comparison) -> str:
@@ -155,12 +152,10 @@ def _explain_status(comparison: Comparison) -> str:
         return "no fire yet" if comparison["status"] == "waiting" and not comparison["counts"]["both"] else ""
     kind = difference["kind"]
     offset = difference["offset_seconds"]
-    what = (
-        f"{kind} by {format_approximate_duration(abs(offset))}"
-        if offset and kind in ("earlier", "later")
-        else kind.replace("_", " ")
-    )
-    return f"{_COUNT_LABELS[kind] if kind in ('twice', 'missed') else what}: {difference['cause'].replace('_', ' ')}"
+    what = _COUNT_LABELS[kind] if kind in ("twice", "missed") else kind.replace("_", " ")
+    if offset and kind in ("earlier", "later"):
+        what += f" by {format_approximate_duration(abs(offset))}"
+    return f"{what}: {difference['cause'].replace('_', ' ')}"
 
 
 def _sum_counts(comparison: Comparison, *names: str) -> str:
@@ -173,21 +168,19 @@ def _format_agreement(comparison: Comparison) -> str:
 
 
 _LISTING: Final = Listing(
-    (
-        Column("JOB", "job", keep_whole=True),
-        Column("STATUS", _format_status, style=lambda status: _STATUS_STYLES.get(status, ""), keep_whole=True),
-        Column("RUNS", lambda row: row["side"].replace("_", " "), drop_rank=2),
-        Column("AGREED", _format_agreement, drop_rank=1, align_right=True),
-        Column("BOTH", lambda row: _sum_counts(row, "both"), drop_rank=2, align_right=True),
-        Column("THERE", lambda row: _sum_counts(row, "only_there"), drop_rank=3, align_right=True),
-        Column("HERE", lambda row: _sum_counts(row, "only_here"), drop_rank=3, align_right=True),
-        Column("SHIFTED", lambda row: _sum_counts(row, "earlier", "later"), drop_rank=3, align_right=True),
-        Column("ONCE", lambda row: _sum_counts(row, "once"), drop_rank=4, align_right=True),
-        Column("TWICE", lambda row: _sum_counts(row, "twice"), drop_rank=1, align_right=True, style="red"),
-        Column("MISSED", lambda row: _sum_counts(row, "missed"), drop_rank=1, align_right=True, style="red"),
-        Column("WHY", _explain_status),
-    ),
-    ("job", "status", "side", "agreed_seconds", *_COUNT_LABELS, "cause", "summary"),
+    Column("JOB", "job", keep_whole=True),
+    Column("STATUS", _format_status, style=lambda status: _STATUS_STYLES.get(status, ""), keep_whole=True),
+    Column("RUNS", lambda row: row["side"].replace("_", " "), drop_rank=2),
+    Column("AGREED", _format_agreement, drop_rank=1, align_right=True),
+    Column("BOTH", lambda row: _sum_counts(row, "both"), drop_rank=2, align_right=True),
+    Column("THERE", lambda row: _sum_counts(row, "only_there"), drop_rank=3, align_right=True),
+    Column("HERE", lambda row: _sum_counts(row, "only_here"), drop_rank=3, align_right=True),
+    Column("SHIFTED", lambda row: _sum_counts(row, "earlier", "later"), drop_rank=3, align_right=True),
+    Column("ONCE", lambda row: _sum_counts(row, "once"), drop_rank=4, align_right=True),
+    Column("TWICE", lambda row: _sum_counts(row, "twice"), drop_rank=1, align_right=True, style="red"),
+    Column("MISSED", lambda row: _sum_counts(row, "missed"), drop_rank=1, align_right=True, style="red"),
+    Column("WHY", _explain_status),
+    keys=f"job status side agreed_seconds {' '.join(_COUNT_LABELS)} cause summary",
 )
 
 # ---- The details of one job.

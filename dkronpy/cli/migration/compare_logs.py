@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
 from dkronpy.cli.base.files import display_name, read_data
 from dkronpy.cli.base.output import pluralize, sanitize
 from dkronpy.core.model.job import Job
@@ -45,12 +45,12 @@ def send_logs(context: CommandContext, files: Sequence[str], names: Sequence[str
     try:
         timezone = get_zone(timezone or local_zone()).name
     except ScheduleError as error:
-        raise CommandError(f"--timezone: {error}", ExitCode.USAGE) from error
+        raise UsageError(f"--timezone: {error}") from error
     subjects = _fetch_subjects(context, names)
     observations = [observation for file in files for observation in _read_log(file, list(subjects.values()), timezone)]
     machines = sorted({observation.node for observation in observations if observation.node})
     if node and len(machines) > 1:
-        raise CommandError(f"--node names one machine, but the records are of {', '.join(machines)}", ExitCode.USAGE)
+        raise UsageError(f"--node names one machine, but the records are of {', '.join(machines)}")
     if node:
         observations = [
             _assign_to_node(node, observation) if subjects[observation.job].counterpart.is_per_machine else observation
@@ -98,7 +98,7 @@ def _read_log(file: str, subjects: Sequence[MigratingJob], timezone: str) -> lis
                 data = read_bytes(unpacked, _MAX_UNPACKED_BYTES)  # pyrefly: ignore
     except (OSError, EOFError, ValueError, zlib.error) as error:
         why = getattr(error, "strerror", None) or error
-        raise CommandError(f"cannot read {display_name(file)}: {why}", ExitCode.USAGE) from error
+        raise UsageError(f"cannot read {display_name(file)}: {why}") from error
     by_scheduler: dict[OldScheduler, list[MigratingJob]] = {}
     for subject in subjects:
         by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
@@ -110,7 +110,7 @@ def _read_log(file: str, subjects: Sequence[MigratingJob], timezone: str) -> lis
         except ValueError as error:
             errors.append(sanitize(f"{scheduler}: {error}"))
     if len(errors) == len(by_scheduler):
-        raise CommandError(f"{display_name(file)} has no records of the old scheduler", ExitCode.USAGE, tuple(errors))
+        raise UsageError(f"{display_name(file)} has no records of the old scheduler", errors)
     return observations
 
 

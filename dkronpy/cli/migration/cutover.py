@@ -10,9 +10,9 @@ from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_time, parse_count
 from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import Refused, Unavailable, Unreachable
 
@@ -40,38 +40,29 @@ _CUT_OVER: Final = _CutoverDirection("take", "here", "taking", "stop")
 _ROLL_BACK: Final = _CutoverDirection("give-back", "there", "giving_back", "start")
 
 
-def add_commands(commands: Subcommands) -> None:
+def add_commands(commands: CommandParser) -> None:
     for direction, summary, example in (
         (_CUT_OVER, "stop shadows at their old scheduler, and run them here", "dkron take $(dkron compare --green)"),
         (_ROLL_BACK, "return jobs to their old scheduler, and keep them as shadows", "dkron give-back backup"),
     ):
-        command = add_command(
-            commands, direction.command, run_cutover, summary, details=_HELP_DETAILS, examples=[example]
-        )
+        command = commands.add_command(direction.command, run_cutover, summary)
+        command.details = _HELP_DETAILS
+        command.examples = [example]
         command.set_defaults(direction=direction)
         command.add_argument("names", metavar="JOB", nargs="+")
         step = command.add_mutually_exclusive_group()
-        step.add_argument(
-            "--by-hand", action="store_true", help=f"only let the fires wait, while you {direction.verb} the jobs there"
-        )
-        step.add_argument("--done", action="store_true", help="end a switch by hand: you have done your part")
-        step.add_argument("--cancel", action="store_true", help="call a switch off: the old scheduler is as it was")
-        command.add_argument(
-            "--at", type=parse_time, metavar="TIME", help="with --done: when you did it (default: now)"
-        )
-        command.add_argument(
-            "--timeout",
-            type=parse_count,
-            default=120,
-            metavar="SECONDS",
-            help="how long to wait (default: %(default)s)",
-        )
+        add_flag(step, "--by-hand", f"only let the fires wait, while you {direction.verb} the jobs there")
+        add_flag(step, "--done", "end a switch by hand: you have done your part")
+        add_flag(step, "--cancel", "call a switch off: the old scheduler is as it was")
+        add_time(command, "--at", "with --done: when you did it (default: now)")
+        timeout_help = "how long to wait (default: %(default)s)"
+        command.add_argument("--timeout", type=parse_count, default=120, metavar="SECONDS", help=timeout_help)
 
 
 def run_cutover(context: CommandContext, arguments: Namespace) -> ExitCode:
     direction: _CutoverDirection = arguments.direction
     if arguments.at and not arguments.done:
-        raise CommandError("--at belongs to --done", ExitCode.USAGE)
+        raise UsageError("--at belongs to --done")
     jobs = {job["name"]: job for job in context.client.jobs()}
     names = [name if name in jobs else context.client.job(name)["name"] for name in dict.fromkeys(arguments.names)]
     dependent = {name for name in names if jobs[name]["parent_job"] or jobs[name]["depends_on"]}
@@ -153,11 +144,9 @@ def _describe_progress(move: Move) -> str:
 
 
 _LISTING: Final = Listing(
-    (
-        Column("JOB", "job_name", keep_whole=True),
-        Column("FROM", "scheduler", drop_rank=1),
-        Column("SIDE", lambda move: move["side"].replace("_", " ")),
-        Column("REMARK", _describe_progress, keep_whole=True),
-    ),
-    ("job_name", "scheduler", "side", "cut", "waiting", "failure"),
+    Column("JOB", "job_name", keep_whole=True),
+    Column("FROM", "scheduler", drop_rank=1),
+    Column("SIDE", lambda move: move["side"].replace("_", " ")),
+    Column("REMARK", _describe_progress, keep_whole=True),
+    keys="job_name scheduler side cut waiting failure",
 )

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, as_usage_error
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
     from dkronpy.cli.jobs.apply_kinds import PlannedChange
@@ -23,22 +23,16 @@ A policy becomes one role, or one for each level that it gives to some jobs.
 What a role can't allow without allowing more is left out, and named. Reads and
 checks everything before it writes anything. Keeps existing roles that differ,
 unless --replace is given. Tokens can't be imported. See docs/imports.md."""
-_TABULAR_KEYS: Final = ("policy", "name", "action", "level", "jobs")
 Row = dict[str, Any]
 
 
-def add_command_to(group: Subcommands) -> None:
-    command = add_command(
-        group,
-        "acl",
-        import_acl,
-        "import the ACL policies of Dkron Pro as roles",
-        details=_HELP_DETAILS,
-        examples=["dkron import acl readonly.json --dry-run", "dkron import acl policies/"],
-    )
+def add_command_to(group: CommandParser) -> None:
+    command = group.add_command("acl", import_acl, "import the ACL policies of Dkron Pro as roles")
+    command.details = _HELP_DETAILS
+    command.examples = ["dkron import acl readonly.json --dry-run", "dkron import acl policies/"]
     command.add_argument("files", metavar="FILE|DIR", nargs="+")
-    command.add_argument("--dry-run", action="store_true", help="only show what would change")
-    command.add_argument("--replace", action="store_true", help="replace existing roles that differ")
+    add_flag(command, "--dry-run", "only show what would change")
+    add_flag(command, "--replace", "replace existing roles that differ")
 
 
 def import_acl(context: CommandContext, arguments: Namespace) -> ExitCode:
@@ -133,7 +127,7 @@ def _print_report(context: CommandContext, rows: Sequence[Row]) -> None:
             for change in row["changes"]:
                 output.print_line(f"    ! {sanitize(change['text'])}", "yellow")
     else:
-        output.print_rows(rows, Listing((), _TABULAR_KEYS), "")
+        output.print_rows(rows, Listing(keys="policy name action level jobs"), "")
     for row in rows:
         changes = [change["text"] for change in row["changes"]] if output.format is OutputFormat.TABULAR else []
         for message in filter(None, (row["problem"], *changes)):

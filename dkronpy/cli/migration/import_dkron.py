@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandContext, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.core.values.units import TimeNs
@@ -38,29 +38,19 @@ _STORE_LABELS: Final = {
 _EXAMPLE_PORTS: Final = {"consul": 8500, "zookeeper": 2181, "redis": 6379, "dynamodb": 8000}
 
 
-def add_commands(group: Subcommands) -> list[ArgumentParser]:
-    boltdb = add_command(
-        group,
-        "boltdb",
-        import_boltdb,
-        "import the database file of a Dkron 1.x",
-        details=_HELP_DETAILS,
-        examples=["dkron import boltdb /var/lib/dkron/dkron.db --dry-run"],
-    )
+def add_commands(group: CommandParser) -> list[CommandParser]:
+    boltdb = group.add_command("boltdb", import_boltdb, "import the database file of a Dkron 1.x")
+    boltdb.details = _HELP_DETAILS
+    boltdb.examples = ["dkron import boltdb /var/lib/dkron/dkron.db --dry-run"]
     boltdb.add_argument("file", metavar="FILE", type=Path)
     _add_keyspace(boltdb)
-    server = add_command(
-        group,
-        "dkron",
-        import_dkron,
-        "import from a running Dkron, its data directory or its backup",
-        details=f"{_HELP_DETAILS}\n\n{_SOURCES_HELP}",
-        examples=[
-            "dkron import dkron http://old:8080 --dry-run",
-            "dkron import dkron /var/lib/dkron",
-            "dkron import dkron jobs.json --executions runs.json",
-        ],
-    )
+    server = group.add_command("dkron", import_dkron, "import from a running Dkron, its data directory or its backup")
+    server.details = f"{_HELP_DETAILS}\n\n{_SOURCES_HELP}"
+    server.examples = [
+        "dkron import dkron http://old:8080 --dry-run",
+        "dkron import dkron /var/lib/dkron",
+        "dkron import dkron jobs.json --executions runs.json",
+    ]
     server.add_argument("source", metavar="URL|DIR|FILE")
     server.add_argument(
         "--executions",
@@ -71,15 +61,10 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     return [boltdb, server, *(_add_store_command(group, kind, name) for kind, name in _STORE_LABELS.items())]
 
 
-def _add_store_command(group: Subcommands, kind: str, name: str) -> ArgumentParser:
-    command = add_command(
-        group,
-        kind,
-        import_store,
-        f"import the keys of a Dkron 1.x from {name}",
-        details=f"{_HELP_DETAILS}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
-        examples=[f"dkron import {kind} 10.0.0.9:{_EXAMPLE_PORTS.get(kind, 2379)} --dry-run"],
-    )
+def _add_store_command(group: CommandParser, kind: str, name: str) -> CommandParser:
+    command = group.add_command(kind, import_store, f"import the keys of a Dkron 1.x from {name}")
+    command.details = f"{_HELP_DETAILS}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token."
+    command.examples = [f"dkron import {kind} 10.0.0.9:{_EXAMPLE_PORTS.get(kind, 2379)} --dry-run"]
     command.set_defaults(kind=kind)
     endpoint = "HOST:PORT, or URL" if kind != "dynamodb" else "REGION, or URL"
     command.add_argument("machines", metavar="MACHINE", nargs="+", help=f"{endpoint}; several for etcd and ZooKeeper")

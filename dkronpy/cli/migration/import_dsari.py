@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import time
-from argparse import ArgumentParser, Namespace
+from argparse import Namespace, _ActionsContainer
 from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_pair_option
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs, translate_read_errors
 
@@ -29,25 +29,22 @@ _HISTORY_KEY_SUFFIXES: Final = (": data_dir", ": database")
 _WRITING_ACTIONS: Final = ("created", "changed")
 
 
-def add_commands(group: Subcommands) -> list[ArgumentParser]:
+def add_commands(group: CommandParser) -> list[CommandParser]:
     """Add both commands. Return only the command that imports jobs, to which the caller adds the shared options."""
-    dsari = add_command(
-        group,
-        "dsari",
-        import_dsari,
-        "import a configuration directory of dsari once, also with all runs",
-        details=f"{IMPORT_HELP_DETAILS}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead.",
-        examples=[
-            "dkron import dsari /etc/dsari --tag role=batch:1 --dry-run",
-            "dkron import dsari /etc/dsari --with-history",
-        ],
+    dsari = group.add_command(
+        "dsari", import_dsari, "import a configuration directory of dsari once, also with all runs"
     )
+    dsari.details = (
+        f"{IMPORT_HELP_DETAILS}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead."
+    )
+    dsari.examples = [
+        "dkron import dsari /etc/dsari --tag role=batch:1 --dry-run",
+        "dkron import dsari /etc/dsari --with-history",
+    ]
     dsari.add_argument("directory", metavar="DIR", type=Path)
-    add_pair_option(dsari, "--tag", "run the jobs on nodes with this tag")
+    add_pairs(dsari, "--tag", "run the jobs on nodes with this tag")
     history = dsari.add_argument_group("history")
-    history.add_argument(
-        "--with-history", action="store_true", help="also import all runs with their output, and keep them for ever"
-    )
+    add_flag(history, "--with-history", "also import all runs with their output, and keep them for ever")
     history.add_argument(
         "--data-dir", type=Path, metavar="DIR", help="dsari's data directory, if it isn't where the configuration says"
     )
@@ -55,29 +52,24 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "--database", metavar="FILE|URL", default="", help="dsari's database, if it isn't where the configuration says"
     )
     _add_timezone(history)
-    history.add_argument(
-        "--allow-loss", action="store_true", help="go on even if the history here can't keep everything"
+    add_flag(history, "--allow-loss", "go on even if the history here can't keep everything")
+    runs = group.add_command("dsari-history", import_dsari_history, "import the runs that dsari has recorded")
+    runs.details = (
+        "Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"
+        "The database is only read. Importing again is safe."
     )
-    runs = add_command(
-        group,
-        "dsari-history",
-        import_dsari_history,
-        "import the runs that dsari has recorded",
-        details="Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"
-        "The database is only read. Importing again is safe.",
-        examples=[
-            "dkron import dsari-history /var/lib/dsari/dsari.sqlite3 --data-dir /var/lib/dsari",
-            "dkron import dsari-history postgresql://dsari@10.0.0.9/dsari --dry-run",
-        ],
-    )
+    runs.examples = [
+        "dkron import dsari-history /var/lib/dsari/dsari.sqlite3 --data-dir /var/lib/dsari",
+        "dkron import dsari-history postgresql://dsari@10.0.0.9/dsari --dry-run",
+    ]
     runs.add_argument("dsn", metavar="FILE|URL", help="dsari.sqlite3, or postgresql://, mysql:// or mongodb://…")
     runs.add_argument("--data-dir", type=Path, metavar="DIR", help="dsari's data directory, for the runs' output")
     _add_timezone(runs)
-    runs.add_argument("--dry-run", action="store_true", help="only show what would change")
+    add_flag(runs, "--dry-run", "only show what would change")
     return [dsari]
 
 
-def _add_timezone(command: Any) -> None:
+def _add_timezone(command: _ActionsContainer) -> None:
     command.add_argument(
         "--timezone",
         metavar="ZONE",
@@ -98,9 +90,7 @@ def import_dsari(context: CommandContext, arguments: Namespace) -> ExitCode:
             imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
     except DsariConfigError as error:
         problems = tuple(map(str, error.problems))
-        raise CommandError(
-            f"nothing was changed: {arguments.directory} is invalid", ExitCode.USAGE, problems
-        ) from error
+        raise UsageError(f"nothing was changed: {arguments.directory} is invalid", problems) from error
     for warning in imported.warnings:
         # The warnings say that these keys are ignored, which is not true with --with-history.
         if not (arguments.with_history and warning.location.endswith(_HISTORY_KEY_SUFFIXES)):
@@ -184,7 +174,7 @@ def import_dsari_history(context: CommandContext, arguments: Namespace) -> ExitC
         for record in records:
             output.print_line(sanitize(f"{record['action']:10} {record['name']}  {record['executions']} executions"))
     else:
-        output.print_rows(records, Listing((), ("name", "executions", "action")), "")
+        output.print_rows(records, Listing(keys="name executions action"), "")
     left_out = names.keys() - targets.keys()
     for job in sorted(left_out):
         context.warn(f"{names[job]}: no such job here; its executions were not imported")

@@ -10,7 +10,7 @@ from collections.abc import Callable, Container, Generator, Iterable, Iterator, 
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.shadows import require_shadow_support
@@ -42,9 +42,9 @@ def translate_read_errors() -> Generator[None]:
     try:
         yield
     except ValueError as error:
-        raise CommandError(f"nothing was changed: {error}", ExitCode.USAGE) from error
+        raise UsageError(f"nothing was changed: {error}") from error
     except OSError as error:
-        raise CommandError(f"cannot read {error.filename}: {error.strerror}", ExitCode.USAGE) from error
+        raise UsageError(f"cannot read {error.filename}: {error.strerror}") from error
 
 
 def import_jobs(
@@ -61,19 +61,17 @@ def import_jobs(
     from dkronpy.features.migration.importer.shadows import ShadowAssigner
 
     if arguments.old_nodes and not arguments.shadow:
-        raise CommandError("--old-node says where shadows are compared: add --shadow", ExitCode.USAGE)
+        raise UsageError("--old-node says where shadows are compared: add --shadow")
     now = time.time_ns()
     with translate_read_errors():
         imported = read(now)
     stored_by_name = {job["name"]: job for job in (context.client.jobs() if stored is None else stored)}
     imported, gone = match(imported, stored_by_name.values()) if match else (imported, [])
-    # `sides` decides whether each job becomes a shadow. Jobs that were cut over are expected to be missing at the
-    # source.
-    sides = ShadowAssigner(context.client, stored_by_name, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
-    job_plans = plan_import(
-        context.client, map(sides.assign, imported), stored_by_name, replace=arguments.replace, now=now
-    )
-    job_plans += [ImportPlan(job, ImportAction.GONE) for job in gone if job.name not in sides.cut_over_jobs]
+    shadows = ShadowAssigner(context.client, stored_by_name, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
+    assigned = map(shadows.assign, imported)
+    job_plans = plan_import(context.client, assigned, stored_by_name, replace=arguments.replace, now=now)
+    # Jobs that were cut over are expected to be missing at the source.
+    job_plans += [ImportPlan(job, ImportAction.GONE) for job in gone if job.name not in shadows.cut_over_jobs]
     if any(plan.needs_write and plan.shadow for plan in job_plans):
         require_shadow_support(context)
     if check is not None:
@@ -84,7 +82,7 @@ def import_jobs(
     _print_report(context, job_plans, commands=arguments.dry_run)
     _print_advice(context, arguments, job_plans)
     if arguments.shadow:
-        _print_shadow_advice(context, arguments, job_plans, sides.cut_over_jobs)
+        _print_shadow_advice(context, arguments, job_plans, shadows.cut_over_jobs)
     is_complete = all(plan.action.is_successful and not (plan.problem or plan.left_out) for plan in job_plans)
     return ExitCode.OK if is_complete else ExitCode.FAILED
 
@@ -117,9 +115,7 @@ def _print_shadow_advice(
         if unknown := [name for name in arguments.old_nodes if name not in members]:
             context.warn(f"--old-node: start an agent on {', '.join(unknown)}: there is no such node yet")
     if not arguments.dry_run and any(plan.needs_counterpart and not plan.problem for plan in plans):
-        context.note(
-            "dkron: the shadows start nothing. Once they have been due, see if both sides agree: dkron compare"
-        )
+        context.warn("the shadows start nothing. Once they have been due, see if both sides agree: dkron compare")
 
 
 def _print_report(context: CommandContext, plans: Sequence[ImportPlan], *, commands: bool) -> None:
@@ -127,8 +123,8 @@ def _print_report(context: CommandContext, plans: Sequence[ImportPlan], *, comma
     if output.format.is_structured:
         output.print_data([_serialize_plan(plan) for plan in plans])
     elif output.format is OutputFormat.TABULAR:
-        columns = ("name", "action", "executions", "schedule", *(["command"] if commands else []))
-        output.print_rows(map(_summarize, plans), Listing((), columns), "")
+        keys = "name action executions schedule" + (" command" if commands else "")
+        output.print_rows(map(_summarize, plans), Listing(keys=keys), "")
         for plan in plans:  # the table has no column for changes, but the user must act on this kind
             for change in plan.job.changes:
                 if change.kind == "missing":

@@ -6,15 +6,15 @@ import argparse
 import os
 import shlex
 import sys
-from argparse import ArgumentParser, Namespace
+from argparse import Namespace
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.files import display_name, read_data, read_text
 from dkronpy.cli.base.output import sanitize
-from dkronpy.cli.base.parser import Subcommands, add_command, add_pair_option, add_repeatable, parse_pair
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_pair
 from dkronpy.cli.migration.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES
 from dkronpy.client import DEFAULT_URL
@@ -31,28 +31,25 @@ _TERMINAL_DEVICE: Final = "/dev/tty"
 _CRON_DIALECTS: Final = ("vixie", "busybox")
 
 
-def add_commands(group: Subcommands) -> list[ArgumentParser]:
-    crontab = add_command(
-        group,
-        "crontab",
-        import_crontab,
-        "import crontabs",
-        details=f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
+def add_commands(group: CommandParser) -> list[CommandParser]:
+    crontab = group.add_command("crontab", import_crontab, "import crontabs")
+    crontab.details = (
+        f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
         "When a crontab has changed, import it again: each line keeps its job, and\n"
-        "the jobs that it no longer has are listed with the command to delete them.",
-        examples=[
-            "crontab -l | dkron import crontab - --user $USER --tag node=$(hostname) --dry-run",
-            "dkron import crontab /etc/crontab /etc/cron.d --tag role=db:1",
-            "crontab -l | dkron import crontab --record - | crontab -",
-        ],
+        "the jobs that it no longer has are listed with the command to delete them."
     )
+    crontab.examples = [
+        "crontab -l | dkron import crontab - --user $USER --tag node=$(hostname) --dry-run",
+        "dkron import crontab /etc/crontab /etc/cron.d --tag role=db:1",
+        "crontab -l | dkron import crontab --record - | crontab -",
+    ]
     crontab.add_argument("files", metavar="FILE", nargs="+")
     crontab.add_argument("--user", default="", metavar="NAME", help="the crontab's owner: the jobs run as this user")
-    crontab.add_argument(
+    add_flag(
+        crontab,
         "--system",
-        action="store_true",
+        "the lines name users, as in /etc/crontab (default: as the file's place or content says)",
         default=None,
-        help="the lines name users, as in /etc/crontab (default: as the file's place or content says)",
     )
     crontab.add_argument(
         "--no-system", dest="system", action="store_false", default=None, help="the lines don't name users"
@@ -72,29 +69,18 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         type=_parse_line_name,
         default=[],
     )
-    crontab.add_argument(
-        "--record",
-        action="store_true",
-        help="import nothing, but print the crontab with each command wrapped in `dkron record`",
+    add_flag(crontab, "--record", "import nothing, but print the crontab with each command wrapped in `dkron record`")
+    systemd = group.add_command("systemd", import_systemd, "import systemd timers and their services")
+    systemd.details = (
+        f"{IMPORT_HELP_DETAILS}\n\n"
+        "Looks for a timer's service beside the timer, and in systemd's unit directories\n"
+        "of the same machine. Also finds this machine's timers by name: backup.timer."
     )
-    systemd = add_command(
-        group,
-        "systemd",
-        import_systemd,
-        "import systemd timers and their services",
-        details=f"{IMPORT_HELP_DETAILS}\n\nLooks for a timer's service beside the timer, and in systemd's unit directories\n"
-        "of the same machine. Also finds this machine's timers by name: backup.timer.",
-        examples=["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"],
-    )
+    systemd.examples = ["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"]
     systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
-    kubernetes = add_command(
-        group,
-        "kubernetes",
-        import_kubernetes,
-        "import Kubernetes CronJobs",
-        details=f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out.",
-        examples=["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"],
-    )
+    kubernetes = group.add_command("kubernetes", import_kubernetes, "import Kubernetes CronJobs")
+    kubernetes.details = f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out."
+    kubernetes.examples = ["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"]
     kubernetes.add_argument("files", metavar="FILE", nargs="+")
     kubernetes.add_argument(
         "--runtime",
@@ -103,14 +89,9 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         help="what runs the containers: kubernetes, where they stay in the cluster, or a command such as docker "
         "(default: run commands without containers, where that is possible)",
     )
-    nrpe = add_command(
-        group,
-        "nrpe",
-        import_nrpe,
-        "import the checks of Nagios' NRPE",
-        details=f"{IMPORT_HELP_DETAILS}\n\nFollows the file's includes.",
-        examples=["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"],
-    )
+    nrpe = group.add_command("nrpe", import_nrpe, "import the checks of Nagios' NRPE")
+    nrpe.details = f"{IMPORT_HELP_DETAILS}\n\nFollows the file's includes."
+    nrpe.examples = ["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"]
     nrpe.add_argument("file", metavar="FILE", type=Path)
     nrpe.add_argument(
         "--schedule", default="@every 5m", metavar="SCHEDULE", help="when to run each check (default: %(default)s)"
@@ -124,7 +105,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     commands = [crontab, systemd, kubernetes, nrpe]
     for command in commands:
         command.add_argument("--prefix", default="", metavar="TEXT", help="a prefix for the jobs' names")
-        add_pair_option(command, "--tag", "run the jobs on nodes with this tag")
+        add_pairs(command, "--tag", "run the jobs on nodes with this tag")
     return commands
 
 
@@ -187,16 +168,15 @@ def _apply_user_choices(context: CommandContext, crontab: Crontab, names: dict[i
 
     # The crontab only carries a hint on how to set the dialect if the dialect was guessed.
     if crontab.cron_hint and (why := describe_ambiguous_line(crontab.text)):
-        if answer := _ask_for_dialect(
-            f"{sanitize(crontab.name)}, {sanitize(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
-        ):
+        question = "Which cron reads it, vixie (Debian's, cronie) or busybox?"
+        if answer := _ask_for_dialect(f"{sanitize(crontab.name)}, {sanitize(why)}.\n{question}"):
             crontab = crontab._replace(cron=CronKind(answer), cron_hint="")
         else:
             context.warn(f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.cron_hint}")
-    if names and (
-        lines_without_job := set(names) - {entry.number for entry in parse_entries(crontab.text, crontab.cron)}
-    ):
-        raise ValueError(f"--name: {crontab.name} has no job in line {min(lines_without_job)}")
+    if names:
+        job_lines = {entry.number for entry in parse_entries(crontab.text, crontab.cron)}
+        if lines_without_job := names.keys() - job_lines:
+            raise ValueError(f"--name: {crontab.name} has no job in line {min(lines_without_job)}")
     return crontab._replace(names=names)
 
 
@@ -236,14 +216,14 @@ def _print_wrapped_crontab(context: CommandContext, arguments: Namespace) -> Exi
     from dkronpy.features.migration.sources.cron.recording import wrap_crontab
 
     if arguments.shadow or arguments.old_nodes:
-        raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", ExitCode.USAGE)
+        raise UsageError("--record imports nothing: leave out --shadow and --old-node, or --record")
     if len(arguments.files) > 1:
-        raise CommandError("--record prints one crontab: name one file", ExitCode.USAGE)
+        raise UsageError("--record prints one crontab: name one file")
     name: str = arguments.files[0]
     try:
         data = read_data(name)
     except OSError as error:
-        raise CommandError(f"cannot read {name}: {error.strerror}", ExitCode.USAGE) from error
+        raise UsageError(f"cannot read {name}: {error.strerror}") from error
     try:
         text = decode_source_text(data)
     except ValueError:
@@ -254,7 +234,7 @@ def _print_wrapped_crontab(context: CommandContext, arguments: Namespace) -> Exi
         crontab = _apply_user_choices(context, crontab, dict(arguments.names))
     except ValueError as error:
         context.output.write_bytes(data)  # an empty output would replace the crontab, too
-        raise CommandError(str(error), ExitCode.USAGE) from error
+        raise UsageError(str(error)) from error
     wrapped = wrap_crontab(crontab, arguments.prefix, _build_record_command(context, crontab))
     for note in wrapped.notes:
         context.warn(note)
@@ -287,20 +267,15 @@ def import_systemd(context: CommandContext, arguments: Namespace) -> ExitCode:
 
 
 def import_kubernetes(context: CommandContext, arguments: Namespace) -> ExitCode:
-    from dkronpy.features.migration.sources.kubernetes.importer import (
-        keep_stored_names,
-        parse_manifests,
-        read_cron_jobs,
-    )
+    from dkronpy.features.migration.sources.kubernetes import importer
 
     def read(_now: TimeNs) -> list[ImportedJob]:
-        documents = [
-            found for name in arguments.files for found in parse_manifests(read_text(name), display_name(name))
-        ]
-        return read_cron_jobs(documents, arguments.prefix, arguments.runtime, context.warn)
+        files = [importer.parse_manifests(read_text(name), display_name(name)) for name in arguments.files]
+        manifests = [manifest for file in files for manifest in file]
+        return importer.read_cron_jobs(manifests, arguments.prefix, arguments.runtime, context.warn)
 
     return _import_with_tags(
-        context, arguments, read, lambda found, stored: (keep_stored_names(found, stored, arguments.prefix), [])
+        context, arguments, read, lambda jobs, stored: (importer.keep_stored_names(jobs, stored, arguments.prefix), [])
     )
 
 

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-from dkronpy.cli.base.parser import Subcommands, add_group
+from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.migration import import_acl, import_dkron, import_dsari, import_schedulers
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "import", "import from Dkron, dsari, cron, systemd, Kubernetes or NRPE")
-    for command in (
-        *import_dkron.add_commands(group),
-        *import_dsari.add_commands(group),
-        *import_schedulers.add_commands(group),
-    ):
-        command.add_argument("--dry-run", action="store_true", help="only show what would change")
-        command.add_argument("--replace", action="store_true", help="replace existing jobs that differ")
-        command.add_argument(
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("import", "import from Dkron, dsari, cron, systemd, Kubernetes or NRPE")
+    modules = (import_dkron, import_dsari, import_schedulers)
+    job_imports = [command for module in modules for command in module.add_commands(group)]
+    for command in job_imports:
+        add_flag(command, "--dry-run", "only show what would change")
+        add_flag(command, "--replace", "replace existing jobs that differ")
+        add_flag(
+            command,
             "--shadow",
-            action="store_true",
-            help="create the jobs as shadows, which start nothing, and compare them with the old scheduler",
+            "create the jobs as shadows, which start nothing, and compare them with the old scheduler",
         )
         command.add_argument(
             "--old-node",

@@ -39,13 +39,10 @@ def parse_record_arguments(arguments: Sequence[str]) -> RecordArguments | None:
             command = remaining if word == "--" else [word, *remaining]
             valid = command and len(words[1]) <= _MAX_JOB_NAME_CHARS and _JOB_NAME_CHARACTERS.issuperset(words[1])
             return RecordArguments(words[1], options, command) if valid else None
+        is_global = option == "--api" or option in TLS_FILE_VARIABLES
         if not word.startswith("-"):
             words.append(word)
-        elif (
-            option in VALUE_OPTIONS
-            and (equals or remaining)
-            and (words or option == "--api" or option in TLS_FILE_VARIABLES)
-        ):
+        elif option in VALUE_OPTIONS and (equals or remaining) and (words or is_global):
             # Before the word `record`, only the global options are allowed.
             options[option[2:]] = value if equals else remaining.pop(0)
         else:

@@ -84,12 +84,8 @@ class SpooledRun:
         if "ended" not in self.fields:
             last = max(int(self.fields["started"]), self.path.stat().st_mtime_ns)
             error = "dkron record was killed, or the machine stopped, so it is unknown how the command ended"
-            return {
-                **self.build_start_report(),
-                "finished_at": format_rfc3339(last),
-                "error": error,
-                "output_size": self.output_offset,
-            }
+            end = {"finished_at": format_rfc3339(last), "error": error, "output_size": self.output_offset}
+            return self.build_start_report() | end
         return {
             **self.build_start_report(),
             "finished_at": format_rfc3339(int(self.fields["finished"])),
@@ -161,11 +157,9 @@ class Deliverer:
             run = _read_run(path)
             if run is not None and self._connect(run):
                 if (known := self._runs.get(path.name)) is not None:
-                    run.announced, run.output_offset, run.failures = (
-                        known.announced,
-                        known.output_offset,
-                        known.failures,
-                    )
+                    run.announced = known.announced
+                    run.output_offset = known.output_offset
+                    run.failures = known.failures
                 runs[path.name] = run
         self._runs = runs
         return bool(runs)
@@ -303,8 +297,7 @@ def _prepare_job(client: Client, run: SpooledRun) -> None:
 
 
 def _put_job(client: Client, job: dict[str, Any], options: str, *, etag: str = "", create: bool = False) -> bool:
-    """Write the job. Returns False if the server rejects it because of the options, and logs that. Raises
-    ClientError."""
+    """Write the job. If the server rejects the options, log that and return False. Raises ClientError."""
     try:
         client.put_job(job, etag=etag, create=create)
     except Conflict:

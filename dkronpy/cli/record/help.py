@@ -5,25 +5,22 @@ from __future__ import annotations
 import argparse
 
 from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.record.command_line import VALUE_OPTIONS, RecordArguments
 
 
-def add_commands(commands: Subcommands) -> None:
-    record = add_command(
-        commands,
-        "record",
-        record_command,
-        "run a command here and record it like a run of the cluster",
-        details="""\
+def add_commands(commands: CommandParser) -> None:
+    record = commands.add_command(
+        "record", record_command, "run a command here and record it like a run of the cluster"
+    )
+    record.details = """\
 The command runs also if no server can be reached: its result is delivered later.
 Output and exit code are those of the command. A job that doesn't exist is
-created. See docs/elsewhere.md.""",
-        examples=[
-            "dkron record backup -- /opt/backup.sh --all",
-            "30 2 * * * dkron record --schedule '30 2 * * *' backup -- /opt/backup.sh   # in a crontab",
-        ],
-    )
+created. See docs/elsewhere.md."""
+    record.examples = [
+        "dkron record backup -- /opt/backup.sh --all",
+        "30 2 * * * dkron record --schedule '30 2 * * *' backup -- /opt/backup.sh   # in a crontab",
+    ]
     record.add_argument("job", metavar="JOB", type=_parse_job_name)
     record.add_argument("command", metavar="COMMAND", nargs="+", help="the command and its arguments, after --")
     record.add_argument("--schedule", metavar="SCHEDULE", help="when the command is due; without a run, it is missed")
@@ -36,9 +33,8 @@ def record_command(_context: CommandContext, arguments: argparse.Namespace) -> i
     from dkronpy.cli.record.recorder import run_and_record
 
     options = {option[2:]: getattr(arguments, option[2:].replace("-", "_"), None) for option in VALUE_OPTIONS}
-    return run_and_record(
-        RecordArguments(arguments.job, {name: value for name, value in options.items() if value}, arguments.command)
-    )
+    given = {name: value for name, value in options.items() if value}
+    return run_and_record(RecordArguments(arguments.job, given, arguments.command))
 
 
 def _parse_job_name(text: str) -> str:

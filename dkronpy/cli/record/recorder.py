@@ -33,8 +33,7 @@ class OutputRelay:
     pseudo-terminal if the original stream is a terminal."""
 
     def __init__(self, targets: tuple[int, ...], tail: OutputTailWriter | None, exit_pipe: int) -> None:
-        """Start the thread. `exit_pipe` becomes readable when the command has exited. Raises OSError and
-        RuntimeError."""
+        """Start the thread. `exit_pipe` becomes readable when the command exits. Raises OSError and RuntimeError."""
         self.targets = targets
         self.has_writers = True
         self._target = targets[0]
@@ -44,7 +43,8 @@ class OutputRelay:
             from dkronpy.cli.record.terminal import PseudoTerminal
 
             self.terminal = PseudoTerminal(self._target)
-            self._read_end, self.write_end = self.terminal.read_end, self.terminal.write_end
+            self._read_end = self.terminal.read_end
+            self.write_end = self.terminal.write_end
         else:
             self._read_end, self.write_end = os.pipe()
         self._done = _thread.allocate_lock()
@@ -218,17 +218,15 @@ def _start(command: list[str], outputs: list[OutputRelay], mask: set[int]) -> in
     """Start the command and return its process id. Raises OSError."""
     actions = [(os.POSIX_SPAWN_DUP2, output.write_end, target) for output in outputs for target in output.targets]
     ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # Python ignores these, and the command must not inherit that
-    environment = _get_caller_environment()
+    env = _get_caller_environment()
     try:
-        return os.posix_spawnp(
-            command[0], command, environment, file_actions=actions, setsigmask=mask, setsigdef=ignored
-        )
+        return os.posix_spawnp(command[0], command, env, file_actions=actions, setsigmask=mask, setsigdef=ignored)
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
     # A script without #!: shells run it themselves.
     script = ["sh", "-c", '"$0" "$@"', *command]
-    return os.posix_spawn("/bin/sh", script, environment, file_actions=actions, setsigmask=mask, setsigdef=ignored)
+    return os.posix_spawn("/bin/sh", script, env, file_actions=actions, setsigmask=mask, setsigdef=ignored)
 
 
 def _get_caller_environment() -> dict[str, str]:

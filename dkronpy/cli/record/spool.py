@@ -121,7 +121,8 @@ class SpoolWriter:
     """Writes one run to a spool, and ignores write errors. `output` is None if no spool is writable."""
 
     def __init__(self, arguments: RecordArguments) -> None:
-        self._started, self._started_monotonic = time.time_ns(), time.monotonic_ns()
+        self._started = time.time_ns()
+        self._started_monotonic = time.monotonic_ns()
         self._id = f"{self._started}-{os.urandom(4).hex()}"
         api, token = (os.environ.get(f"DKRON_API_{name}", "") for name in ("URL", "TOKEN"))
         host = os.uname().nodename
@@ -215,17 +216,12 @@ def _start_deliverer(spool: str) -> None:
             (os.POSIX_SPAWN_DUP2, lock, LOCK_DESCRIPTOR),
         ]
         # Close inherited descriptors. The deliverer would otherwise keep, for example, the lock of `flock` held.
-        closed = [
-            (os.POSIX_SPAWN_CLOSE, other) for other in range(LOCK_DESCRIPTOR + 1, min(os.sysconf("SC_OPEN_MAX"), 256))
-        ]
+        inherited = range(LOCK_DESCRIPTOR + 1, min(os.sysconf("SC_OPEN_MAX"), 256))
+        closed = [(os.POSIX_SPAWN_CLOSE, other) for other in inherited]
         os.chdir(_IMPORT_ROOT)  # makes Python find the same release
-        spawn_in_session(
-            sys.executable,
-            [sys.executable, "-m", "dkronpy.cli.record", spool],
-            os.environ,
-            [*descriptors, *closed],
-            blocked=[signal.SIGTERM],  # systemd may send it before the deliverer is ready to handle it
-        )
+        command = [sys.executable, "-m", "dkronpy.cli.record", spool]
+        # systemd may send SIGTERM before the deliverer is ready to handle it.
+        spawn_in_session(sys.executable, command, os.environ, [*descriptors, *closed], blocked=[signal.SIGTERM])
     finally:
         os.close(lock)
         os.close(null)

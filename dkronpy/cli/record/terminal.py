@@ -1,5 +1,4 @@
-"""Gives the command of `dkron record` a pseudo-terminal, so that its output can be recorded in an interactive
-session."""
+"""Gives the command of `dkron record` a pseudo-terminal, so that an interactive session can be recorded."""
 
 from __future__ import annotations
 

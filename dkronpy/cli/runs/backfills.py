@@ -3,60 +3,42 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing, OutputFormat, pluralize, state_style
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, parse_count, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
 from dkronpy.cli.base.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import Backfill, BackfillAnswer
+    from dkronpy.client import BackfillAnswer
 
 _MAX_LISTED_FIRES = 20
 
 
-def add_commands_to(group: Subcommands) -> None:
-    """Add `dkron job backfill`."""
-    command = add_command(
-        group,
-        "backfill",
-        start_backfill,
-        "run past fires of a job, by its current schedule",
-        examples=[
-            "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
-            "dkron job backfill report --from 7d --policy failed --parallel 4",
-        ],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command("backfill", start_backfill, "run past fires of a job, by its current schedule")
+    command.examples = [
+        "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
+        "dkron job backfill report --from 7d --policy failed --parallel 4",
+    ]
     command.add_argument("name", metavar="JOB")
-    command.add_argument(
-        "--from",
-        dest="start",
-        type=parse_time,
-        required=True,
-        metavar="TIME",
-        help="first time: RFC 3339, local time, or 7d for a week ago",
-    )
-    command.add_argument(
-        "--to", dest="end", type=parse_time, metavar="TIME", help="last time, inclusive (default: now)"
-    )
+    add_time(command, "--from", "first time: RFC 3339, local time, or 7d for a week ago", dest="start", required=True)
+    add_time(command, "--to", "last time, inclusive (default: now)", dest="end")
     command.add_argument(
         "--policy",
         choices=["missing", "failed", "all"],
         default="missing",
         help="missing: fires that did not run (default); failed: also fires whose run failed; all: every fire",
     )
-    command.add_argument(
-        "--parallel", type=parse_count, default=1, metavar="N", help="how many runs at a time (default: 1)"
-    )
-    command.add_argument("--dry-run", action="store_true", help="only list the fires that would run")
+    add_count(command, "--parallel", "N", "how many runs at a time", default=1)
+    add_flag(command, "--dry-run", "only list the fires that would run")
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "backfill", "show and cancel backfills")
-    add_command(group, "list", list_backfills, "list the latest backfill of each job")
-    cancel = add_command(group, "cancel", cancel_backfill, "cancel a backfill; runs in flight continue")
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("backfill", "show and cancel backfills")
+    group.add_command("list", list_backfills, "list the latest backfill of each job")
+    cancel = group.add_command("cancel", cancel_backfill, "cancel a backfill; runs in flight continue")
     cancel.add_argument("name", metavar="JOB")
 
 
@@ -70,7 +52,7 @@ def start_backfill(context: CommandContext, arguments: Namespace) -> None:
     }
     response = context.client.ask_backfill(arguments.name, request)
     if context.output.format is OutputFormat.TABULAR:
-        context.output.print_rows(({"fire": fire} for fire in response["fires"]), Listing((), ("fire",)), "")
+        context.output.print_rows(({"fire": fire} for fire in response["fires"]), Listing(keys="fire"), "")
     else:
         context.output.print_result(response, _summarize(arguments.name, response, dry=arguments.dry_run))
 
@@ -88,34 +70,25 @@ def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
     return "\n".join([f"{head}:", *(f"  {format_time(fire)}" for fire in fires[:_MAX_LISTED_FIRES]), *more, *left_out])
 
 
-def build_backfill_listing(now: datetime) -> Listing:
-    return Listing(
-        (
-            Column("JOB", "job_name", keep_whole=True),
-            Column("STATE", "state", style=state_style),
-            Column("STARTED", lambda backfill: f"{backfill['started']} of {backfill['total']}"),
-            Column("IN FLIGHT", lambda backfill: str(backfill["in_flight"] or ""), drop_rank=1, align_right=True),
-            Column("FROM", lambda backfill: format_time(backfill["from"]), drop_rank=2),
-            Column("TO", lambda backfill: format_time(backfill["to"]), drop_rank=2),
-            Column("POLICY", "policy", drop_rank=3),
-            Column("ASKED", lambda backfill: format_relative(backfill["asked_at"], now), drop_rank=4),
-            Column("BY", "asked_by", drop_rank=5),
-        ),
-        (
-            *("job_name", "state", "total", "started", "in_flight"),
-            *("from", "to", "policy", "parallel", "asked_at", "asked_by"),
-        ),
-    )
-
-
 def list_backfills(context: CommandContext, _arguments: Namespace) -> None:
-    context.output.print_rows(context.client.backfills(), build_backfill_listing(context.now), "No backfills.")
+    listing = Listing(
+        Column("JOB", "job_name", keep_whole=True),
+        Column("STATE", "state", style=state_style),
+        Column("STARTED", lambda backfill: f"{backfill['started']} of {backfill['total']}"),
+        Column("IN FLIGHT", lambda backfill: str(backfill["in_flight"] or ""), drop_rank=1, align_right=True),
+        Column("FROM", lambda backfill: format_time(backfill["from"]), drop_rank=2),
+        Column("TO", lambda backfill: format_time(backfill["to"]), drop_rank=2),
+        Column("POLICY", "policy", drop_rank=3),
+        Column("ASKED", lambda backfill: format_relative(backfill["asked_at"], context.now), drop_rank=4),
+        Column("BY", "asked_by", drop_rank=5),
+        keys="job_name state total started in_flight from to policy parallel asked_at asked_by",
+    )
+    context.output.print_rows(context.client.backfills(), listing, "No backfills.")
 
 
 def cancel_backfill(context: CommandContext, arguments: Namespace) -> None:
-    backfill: Backfill = context.client.cancel_backfill(arguments.name)
+    backfill = context.client.cancel_backfill(arguments.name)
     remaining = backfill["total"] - backfill["started"]
     in_flight = f"{backfill['in_flight']} runs are still in flight"
-    context.output.print_result(
-        backfill, f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}."
-    )
+    message = f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}."
+    context.output.print_result(backfill, message)

@@ -13,26 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, format_cell, format_pairs, state_style
-from dkronpy.cli.base.parser import (
-    Subcommands,
-    add_command,
-    add_group,
-    add_pair_option,
-    add_repeatable,
-    parse_count,
-    parse_time,
-)
-from dkronpy.cli.base.terminal import format_elapsed, format_time
-from dkronpy.cli.runs import stats
-from dkronpy.cli.runs.logs import (
-    ACTIVE_STATES,
-    announce_execution,
-    fetch_newest_execution,
-    follow_all,
-    follow_output,
-    print_output,
-)
-from dkronpy.core.values.units import format_approximate_duration
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
+from dkronpy.cli.base.terminal import format_elapsed, format_seconds, format_time
+from dkronpy.cli.runs import logs, stats
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -40,33 +23,26 @@ if TYPE_CHECKING:
 FINAL_STATES: Final = ("success", "failed", "timed_out", "killed", "lost", "skipped", "missed")
 _FILTER_OPTIONS: Final = ("status", "node", "group", "since", "until", "exit_code", "trigger", "late")
 """Options that the API takes as parameters of the same name."""
-ALL_STATES: Final = (*ACTIVE_STATES, *FINAL_STATES)
+ALL_STATES: Final = (*logs.ACTIVE_STATES, *FINAL_STATES)
 _UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-"""Runs imported from the scheduler dsari have UUIDs. A UUID may begin with digits, and must not be taken for a
-group."""
+"""Runs imported from the scheduler dsari have UUIDs, which may begin with digits but are not groups."""
 
 
-def add_commands(commands: Subcommands) -> None:
-    summary = "show and kill executions"
-    group = add_group(commands, "execution", summary, aliases=["run"])
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("execution", "show and kill executions", aliases=["run"])
 
-    listing = add_command(
-        group,
-        "list",
-        list_executions,
-        "list executions, newest first",
-        examples=[
-            "dkron execution list --job backup --status failed --since 7d",
-            "dkron execution list --exit-code 1,2 --text 'disk full' --tag role=db:1",
-            "dkron execution list --since 2026-11-20T00:00 --until 2026-11-21T00:00 --limit 0 --format json",
-        ],
-    )
+    listing = group.add_command("list", list_executions, "list executions, newest first")
+    listing.examples = [
+        "dkron execution list --job backup --status failed --since 7d",
+        "dkron execution list --exit-code 1,2 --text 'disk full' --tag role=db:1",
+        "dkron execution list --since 2026-11-20T00:00 --until 2026-11-21T00:00 --limit 0 --format json",
+    ]
     add_repeatable(listing, "--job", "JOB", "only executions of this job", default=[])
     listing.add_argument(
         "--status", metavar="STATE,…", type=parse_states, help=f"only in these states: {', '.join(ALL_STATES)}"
     )
     listing.add_argument("--node", metavar="NODE", help="only on this node")
-    listing.add_argument("--group", metavar="RUN", type=parse_count, help="only of the run with this group number")
+    add_count(listing, "--group", "RUN", "only of the run with this group number")
     add_repeatable(
         listing,
         "--run",
@@ -75,24 +51,17 @@ def add_commands(commands: Subcommands) -> None:
         dest="runs",
         default=[],
     )
-    listing.add_argument(
-        "--since",
-        metavar="TIME",
-        type=parse_time,
-        help="only if due at this time or later: RFC 3339, local time, or 2h for two hours ago",
-    )
-    listing.add_argument("--until", metavar="TIME", type=parse_time, help="only if due at this time or earlier")
+    add_time(listing, "--since", "only if due at this time or later: RFC 3339, local time, or 2h for two hours ago")
+    add_time(listing, "--until", "only if due at this time or earlier")
     listing.add_argument("--exit-code", metavar="CODE,…", help="only with these exit codes")
     listing.add_argument("--trigger", metavar="TYPE,…", help="only if started by: schedule, manual, …")
     listing.add_argument(
         "--late", metavar="DURATION", help="only scheduled runs that started at least this long after they were due: 5m"
     )
     listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text, in the same case")
-    listing.add_argument("--ignore-case", action="store_true", help="find --text in upper and lower case")
-    add_pair_option(listing, "--tag", "only of jobs with this tag")
-    listing.add_argument(
-        "--limit", metavar="N", type=parse_count, default=100, help="how many; 0 means all (default: 100)"
-    )
+    add_flag(listing, "--ignore-case", "find --text in upper and lower case")
+    add_pairs(listing, "--tag", "only of jobs with this tag")
+    add_count(listing, "--limit", "N", "how many; 0 means all", default=100)
 
     for name, run, summary in (
         ("show", show_execution, "show an execution"),
@@ -100,7 +69,8 @@ def add_commands(commands: Subcommands) -> None:
         ("kill", kill_execution, "kill a running execution: send TERM, and KILL after a grace period"),
     ):
         example = f"dkron execution {name} 1795246200000000000-1-n1"
-        command = add_command(group, name, run, summary, examples=[example])
+        command = group.add_command(name, run, summary)
+        command.examples = [example]
         command.add_argument("job", metavar="JOB", nargs="?", default="", help="needed if several jobs have this id")
         command.add_argument(
             "id", metavar="ID", help="the id that `dkron execution list` shows, or the one of the system that ran it"
@@ -108,14 +78,11 @@ def add_commands(commands: Subcommands) -> None:
         if name == "output":
             command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
 
-    tail = add_command(
-        group,
-        "tail",
-        tail_executions,
-        "follow the output of a job's newest execution, or of all running ones",
-        details="Without JOB, shows the output of all executions, including those that start later, until Ctrl-C.",
-        examples=["dkron execution tail backup", "dkron execution tail"],
+    tail = group.add_command(
+        "tail", tail_executions, "follow the output of a job's newest execution, or of all running ones"
     )
+    tail.details = "Without JOB, shows the output of all executions, including those that start later, until Ctrl-C."
+    tail.examples = ["dkron execution tail backup", "dkron execution tail"]
     tail.add_argument("job", metavar="JOB", nargs="?", default="")
     stats.add_command_to(group)
 
@@ -130,12 +97,6 @@ def parse_states(text: str) -> str:
 
 def _format_duration(execution: Execution, now: datetime) -> str:
     return format_elapsed(execution["started_at"], execution["finished_at"], now)
-
-
-def _format_delay(execution: Execution) -> str:
-    """Return how long after it was due the execution started. Servers of version 0.1 don't send the delay."""
-    delay = execution.get("delay_seconds")
-    return "" if delay is None else format_approximate_duration(delay)
 
 
 def describe_cause(execution: Execution | dict[str, Any]) -> str:
@@ -157,23 +118,22 @@ def _format_exit_code(execution: Execution) -> str:
 
 def build_execution_listing(now: datetime) -> Listing:
     return Listing(
-        (
-            Column("JOB", "job_name", drop_rank=1, min_width=20),
-            Column("ID", "id", keep_whole=True),
-            Column("STATE", "state", style=state_style),
-            Column("DUE", lambda execution: format_time(execution["fire_time"]), drop_rank=2),
-            Column("DELAY", _format_delay, drop_rank=6, align_right=True),
-            Column("TOOK", lambda execution: _format_duration(execution, now), drop_rank=3, align_right=True),
-            Column("EXIT", _format_exit_code, drop_rank=4, align_right=True),
-            Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
-            Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
-            Column("NODE", "node_name", drop_rank=7),
-            Column("TRIGGER", "trigger", drop_rank=8),
+        Column("JOB", "job_name", drop_rank=1, min_width=20),
+        Column("ID", "id", keep_whole=True),
+        Column("STATE", "state", style=state_style),
+        Column("DUE", lambda execution: format_time(execution["fire_time"]), drop_rank=2),
+        # Servers of 0.1.0 don't send `delay_seconds`.
+        Column(
+            "DELAY", lambda execution: format_seconds(execution.get("delay_seconds")), drop_rank=6, align_right=True
         ),
-        (
-            *("job_name", "id", "state", "fire_time", "started_at", "finished_at", "exit_code", "node_name"),
-            *("attempt", "group", "trigger", "reason", "error", "count", "output_size", "check", "delay_seconds"),
-        ),
+        Column("TOOK", lambda execution: _format_duration(execution, now), drop_rank=3, align_right=True),
+        Column("EXIT", _format_exit_code, drop_rank=4, align_right=True),
+        Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
+        Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
+        Column("NODE", "node_name", drop_rank=7),
+        Column("TRIGGER", "trigger", drop_rank=8),
+        keys="job_name id state fire_time started_at finished_at exit_code node_name attempt group trigger reason "
+        "error count output_size check delay_seconds",
     )
 
 
@@ -198,9 +158,8 @@ def list_executions(context: CommandContext, arguments: Namespace) -> None:
     executions = merge(*pages, key=_newest_first)
     if runs:
         executions = (execution for execution in executions if {execution["id"], str(execution["group"])} & {*runs})
-    context.output.print_rows(
-        islice(executions, limit or None), build_execution_listing(context.now), "No executions match."
-    )
+    listing = build_execution_listing(context.now)
+    context.output.print_rows(islice(executions, limit or None), listing, "No executions match.")
 
 
 def _resolve_run_id(context: CommandContext, run: str) -> str:
@@ -216,48 +175,40 @@ def _newest_first(execution: Execution) -> tuple[int, int, str]:
 
 def show_execution(context: CommandContext, arguments: Namespace) -> None:
     execution = context.client.execution(arguments.job, arguments.id)
+    checksum = execution["output_sha256"] or "known once it has ended"
     context.output.print_details(
         execution,
-        [
-            Detail("Job", execution["job_name"]),
-            Detail("Id", execution["id"]),
-            Detail("External id", execution.get("external_id", "")),
-            Detail("State", execution["state"], state_style(execution["state"])),
-            Detail("Check", execution.get("check", ""), state_style(execution.get("check", ""))),
-            Detail("Cause", describe_cause(execution)),
-            Detail("Ended by", execution.get("ended_by", "")),
-            Detail("Trigger", _describe_trigger(execution)),
-            Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
-            Detail("Description", execution["trigger_description"]),
-            Detail("Due", format_time(execution["fire_time"])),
-            Detail("Last due", format_time(execution["last_fire_time"]) if execution["count"] > 1 else ""),
-            Detail("Decided", format_time(execution["decided_at"])),
-            Detail("Started", format_time(execution["started_at"])),
-            Detail("Finished", format_time(execution["finished_at"])),
-            Detail("Took", _format_duration(execution, context.now)),
-            Detail(
-                "Processor", "" if (cpu := execution.get("cpu_seconds")) is None else format_approximate_duration(cpu)
-            ),
-            Detail("Memory", f"{peak / (1 << 20):.0f} MB" if (peak := execution.get("max_memory")) else ""),
-            Detail("Node", execution["node_name"]),
-            Detail(
-                "Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))
-            ),
-            Detail("Attempt", str(execution["attempt"] or "")),
-            Detail("Exit code", _format_exit_code(execution)),
-            Detail("Environment", format_pairs(execution["env"])),
-            Detail("Returned", format_cell(execution.get("return_data"))),
-            Detail("Replaced", "\n".join(execution["replaced"])),
-            Detail(
-                "Output",
-                f"{execution['output_size']} bytes, SHA-256 {execution['output_sha256'] or 'known once it has ended'}",
-            ),
-        ],
+        Detail("Job", execution["job_name"]),
+        Detail("Id", execution["id"]),
+        Detail("External id", execution.get("external_id", "")),
+        Detail("State", execution["state"], state_style(execution["state"])),
+        Detail("Check", execution.get("check", ""), state_style(execution.get("check", ""))),
+        Detail("Cause", describe_cause(execution)),
+        Detail("Ended by", execution.get("ended_by", "")),
+        Detail("Trigger", _describe_trigger(execution)),
+        Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
+        Detail("Description", execution["trigger_description"]),
+        Detail("Due", format_time(execution["fire_time"])),
+        Detail("Last due", format_time(execution["last_fire_time"]) if execution["count"] > 1 else ""),
+        Detail("Decided", format_time(execution["decided_at"])),
+        Detail("Started", format_time(execution["started_at"])),
+        Detail("Finished", format_time(execution["finished_at"])),
+        Detail("Took", _format_duration(execution, context.now)),
+        Detail("Processor", format_seconds(execution.get("cpu_seconds"))),
+        Detail("Memory", f"{peak / (1 << 20):.0f} MB" if (peak := execution.get("max_memory")) else ""),
+        Detail("Node", execution["node_name"]),
+        Detail("Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))),
+        Detail("Attempt", str(execution["attempt"] or "")),
+        Detail("Exit code", _format_exit_code(execution)),
+        Detail("Environment", format_pairs(execution["env"])),
+        Detail("Returned", format_cell(execution.get("return_data"))),
+        Detail("Replaced", "\n".join(execution["replaced"])),
+        Detail("Output", f"{execution['output_size']} bytes, SHA-256 {checksum}"),
     )
 
 
 def show_output(context: CommandContext, arguments: Namespace) -> None:
-    (follow_output if arguments.follow else print_output)(context, *_resolve_execution(context, arguments))
+    (logs.follow_output if arguments.follow else logs.print_output)(context, *_resolve_execution(context, arguments))
 
 
 def _resolve_execution(context: CommandContext, arguments: Namespace) -> tuple[str, str]:
@@ -270,10 +221,10 @@ def _resolve_execution(context: CommandContext, arguments: Namespace) -> tuple[s
 
 def tail_executions(context: CommandContext, arguments: Namespace) -> None:
     if not arguments.job:
-        follow_all(context)
-    elif execution := fetch_newest_execution(context.client, arguments.job):
-        announce_execution(context, execution)
-        follow_output(context, arguments.job, execution["id"])
+        logs.follow_all(context)
+    elif execution := logs.fetch_newest_execution(context.client, arguments.job):
+        logs.announce_execution(context, execution)
+        logs.follow_output(context, arguments.job, execution["id"])
     else:
         raise CommandError(f"{arguments.job} has not run yet", ExitCode.NOT_FOUND)
 

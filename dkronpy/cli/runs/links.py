@@ -3,74 +3,46 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from datetime import datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
 from dkronpy.cli.base.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Link
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "link", "manage signed links that run a job without a token")
-    create = add_command(
-        group,
-        "create",
-        create_link,
-        "create a link that runs a job",
-        details="Anyone with the link can run this job, with these parameters, until the link expires, is revoked, "
-        "or your own access ends. The link is shown only once. A POST to it runs the job; in a browser it shows a "
-        "button.",
-        examples=["dkron link create deploy --valid-for 24h --once --param VERSION=1.2"],
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("link", "manage signed links that run a job without a token")
+    create = group.add_command("create", create_link, "create a link that runs a job")
+    create.details = (
+        "Anyone with the link can run this job, with these parameters, until the link expires, is revoked, or your own "
+        "access ends. The link is shown only once. A POST to it runs the job; in a browser it shows a button."
     )
+    create.examples = ["dkron link create deploy --valid-for 24h --once --param VERSION=1.2"]
     create.add_argument("job", metavar="JOB")
     create.add_argument("--valid-for", metavar="DURATION", help="how long the link works (default: 7d)")
-    create.add_argument("--once", action="store_true", help="allow only one use")
-    add_pair_option(create, "--param", "a parameter of the job", "NAME=VALUE")
-    add_pair_option(create, "--env", "an environment variable")
+    add_flag(create, "--once", "allow only one use")
+    add_pairs(create, "--param", "a parameter of the job", "NAME=VALUE")
+    add_pairs(create, "--env", "an environment variable")
     create.add_argument("--type", metavar="TEXT", help="a type of your choice, which the runs can read")
     create.add_argument("--description", metavar="TEXT", help="the purpose of the runs")
-    listing = add_command(group, "list", list_links, "list links, without their secrets")
+    listing = group.add_command("list", list_links, "list links, without their secrets")
     listing.add_argument("--job", metavar="JOB", default="", help="only links of this job")
-    revoke = add_command(group, "revoke", revoke_link, "revoke a link")
+    revoke = group.add_command("revoke", revoke_link, "revoke a link")
     revoke.add_argument("job", metavar="JOB")
     revoke.add_argument("link", metavar="ID", help="the id that `dkron link list` shows")
-    take = add_command(
-        group,
-        "take",
-        take_links,
-        "take links over, so that they outlast their owner",
-        details="For administrators. The links then end with your own access. Their URLs stay the same, so whoever knows "
-        "them can still use them.",
-        examples=["dkron link take deploy 5c1f0e7a9b3d2c48", "dkron link take --owner anna"],
+    take = group.add_command("take", take_links, "take links over, so that they outlast their owner")
+    take.details = (
+        "For administrators. The links then end with your own access. Their URLs stay the same, so whoever knows them "
+        "can still use them."
     )
+    take.examples = ["dkron link take deploy 5c1f0e7a9b3d2c48", "dkron link take --owner anna"]
     take.add_argument("job", metavar="JOB", nargs="?")
     take.add_argument("link", metavar="ID", nargs="?", help="the id that `dkron link list` shows")
     take.add_argument("--owner", metavar="NAME", help="all links of this token or person, or those of JOB")
-
-
-def _build_listing(now: datetime) -> Listing:
-    return Listing(
-        (
-            Column("JOB", "job_name", keep_whole=True),
-            Column("ID", "id", keep_whole=True),
-            Column("EXPIRES", lambda link: format_relative(link["expires_at"], now)),
-            Column("ONCE", lambda link: "yes" if link["once"] else "no", drop_rank=3),
-            Column("USES", lambda link: str(link["uses"]), drop_rank=2, align_right=True),
-            Column("OWNER", lambda link: link.get("owner") or "", drop_rank=1),
-            Column("BY", "created_by", drop_rank=4),
-            Column("FAULT", lambda link: link["fault"] or "", drop_rank=1, min_width=20),
-            Column("DESCRIPTION", "description", drop_rank=5),
-        ),
-        (
-            *("job_name", "id", "expires_at", "once", "uses", "used_at", "created_at", "created_by", "fault"),
-            *("description", "owner"),
-        ),
-    )
 
 
 def create_link(context: CommandContext, arguments: Namespace) -> None:
@@ -89,7 +61,19 @@ def create_link(context: CommandContext, arguments: Namespace) -> None:
 
 
 def list_links(context: CommandContext, arguments: Namespace) -> None:
-    context.output.print_rows(context.client.links(arguments.job), _build_listing(context.now), "No links.")
+    listing = Listing(
+        Column("JOB", "job_name", keep_whole=True),
+        Column("ID", "id", keep_whole=True),
+        Column("EXPIRES", lambda link: format_relative(link["expires_at"], context.now)),
+        Column("ONCE", lambda link: "yes" if link["once"] else "no", drop_rank=3),
+        Column("USES", lambda link: str(link["uses"]), drop_rank=2, align_right=True),
+        Column("OWNER", lambda link: link.get("owner") or "", drop_rank=1),
+        Column("BY", "created_by", drop_rank=4),
+        Column("FAULT", lambda link: link["fault"] or "", drop_rank=1, min_width=20),
+        Column("DESCRIPTION", "description", drop_rank=5),
+        keys="job_name id expires_at once uses used_at created_at created_by fault description owner",
+    )
+    context.output.print_rows(context.client.links(arguments.job), listing, "No links.")
 
 
 def revoke_link(context: CommandContext, arguments: Namespace) -> None:
@@ -99,7 +83,7 @@ def revoke_link(context: CommandContext, arguments: Namespace) -> None:
 
 def take_links(context: CommandContext, arguments: Namespace) -> None:
     if (arguments.link is None) == (arguments.owner is None):
-        raise CommandError("write either JOB and ID, or --owner NAME", ExitCode.USAGE)
+        raise UsageError("write either JOB and ID, or --owner NAME")
     if arguments.owner is None:
         chosen = [(arguments.job, arguments.link)]
     else:

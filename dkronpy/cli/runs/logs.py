@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.cli.base.parser import CommandParser
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
 
@@ -132,8 +132,7 @@ def follow_all(context: CommandContext) -> None:
 
 
 def poll(fetch: Callable[[], _T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[_T]:
-    """Call `fetch` endlessly at intervals that grow to `max_seconds`, and yield its results. Survives server
-    restarts."""
+    """Call `fetch` endlessly at intervals that grow to `max_seconds`, and yield its results, across server restarts."""
     waiting = Waiting()
     while True:
         try:
@@ -166,7 +165,7 @@ def _has_several_nodes(run: Iterable[Execution]) -> bool:
     return sum(execution["attempt"] == 1 for execution in run) > 1
 
 
-class _OutputPosition:
+class _OutputCursor:
     """How much of an execution's output has been read. `rest` is the start of a line that has not ended yet."""
 
     def __init__(self, execution: Execution) -> None:
@@ -180,7 +179,7 @@ class _InterleavedPrinter:
 
     def __init__(self, context: CommandContext) -> None:
         self._context = context
-        self._positions: dict[tuple[str, str], _OutputPosition] = {}
+        self._cursors: dict[tuple[str, str], _OutputCursor] = {}
         self._ended: set[tuple[str, str]] = set()
 
     def show(self, executions: Iterable[Execution]) -> None:
@@ -188,30 +187,32 @@ class _InterleavedPrinter:
         current = {(execution["job_name"], execution["id"]): execution for execution in executions}
         for key, execution in current.items():
             if key not in self._ended:
-                self._positions.setdefault(key, _OutputPosition(execution))
+                self._cursors.setdefault(key, _OutputCursor(execution))
         self._ended &= current.keys()
-        for key, watch in list(self._positions.items()):
-            self._read(watch)
+        for key, cursor in list(self._cursors.items()):
+            self._read(cursor)
             if key not in current or current[key]["state"] not in ACTIVE_STATES:
-                self._write(watch, b"\n" if watch.rest else b"")
-                del self._positions[key]
+                self._write(cursor, b"\n" if cursor.rest else b"")
+                del self._cursors[key]
                 self._ended.add(key)
         self._context.output.flush()
 
-    def _read(self, watch: _OutputPosition) -> None:
+    def _read(self, cursor: _OutputCursor) -> None:
         """Print what has been written since the last request."""
         try:
-            for chunk in self._context.client.output(watch.execution["job_name"], watch.execution["id"], watch.offset):
-                warn_about_gap(self._context, watch.offset, chunk.offset)
-                watch.offset = chunk.offset + len(chunk.data)
-                self._write(watch, chunk.data)
+            for chunk in self._context.client.output(
+                cursor.execution["job_name"], cursor.execution["id"], cursor.offset
+            ):
+                warn_about_gap(self._context, cursor.offset, chunk.offset)
+                cursor.offset = chunk.offset + len(chunk.data)
+                self._write(cursor, chunk.data)
         except NotFound:
-            if watch.offset or not _may_change_node(watch.execution):
-                self._context.note(f"dkron: {watch.execution['job_name']} {watch.execution['id']} was deleted")
+            if cursor.offset or not _may_change_node(cursor.execution):
+                self._context.note(f"dkron: {cursor.execution['job_name']} {cursor.execution['id']} was deleted")
 
-    def _write(self, watch: _OutputPosition, data: bytes) -> None:
-        *lines, watch.rest = (watch.rest + data).split(b"\n")
-        source = f"{watch.execution['job_name']} {watch.execution['node_name']}"
+    def _write(self, cursor: _OutputCursor, data: bytes) -> None:
+        *lines, cursor.rest = (cursor.rest + data).split(b"\n")
+        source = f"{cursor.execution['job_name']} {cursor.execution['node_name']}"
         colour = _PREFIX_COLOURS[zlib.crc32(source.encode()) % len(_PREFIX_COLOURS)]
         for line in lines:
             prefix = self._context.output.apply_style(f"{source} | ", colour)
@@ -221,16 +222,10 @@ class _InterleavedPrinter:
 # ---- `dkron job logs`: print the output of a job's runs.
 
 
-def add_commands_to(group: Subcommands) -> None:
-    """Add `dkron job logs`."""
-    logs = add_command(
-        group,
-        "logs",
-        show_logs,
-        "print the output of a job's newest run, or of another one",
-        details="Prints the output of all attempts. If the run has several nodes, each line begins with its node.",
-        examples=["dkron job logs backup", "dkron job logs backup --follow"],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    logs = group.add_command("logs", show_logs, "print the output of a job's newest run, or of another one")
+    logs.details = "Prints the output of all attempts. If the run has several nodes, each line begins with its node."
+    logs.examples = ["dkron job logs backup", "dkron job logs backup --follow"]
     logs.add_argument("name", metavar="JOB")
     logs.add_argument(
         "--follow",

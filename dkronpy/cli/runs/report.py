@@ -10,8 +10,8 @@ from collections import defaultdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
+from dkronpy.cli.base.context import CommandContext, UsageError
+from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.client import Job, NotFound, Refused
 
@@ -25,49 +25,30 @@ _VISIBILITY_METADATA_KEY: Final = "render_reports"
 _PAGE_NAME_PATTERN: Final = re.compile(r"(index|\d+-\d+(-.*)?)\.html(\.gz)?")
 
 
-def add_commands(commands: Subcommands) -> None:
-    report = add_command(
-        commands,
-        "report",
-        write_report,
-        "write a static HTML report of all jobs and their runs",
-        details="Existing pages of runs are kept, so updating a report is fast.\n"
-        'Jobs with render_reports: "false" in their metadata are left out, and their earlier pages are removed.',
-        examples=["dkron report /var/www/dkron", "dkron report site --since 30d --regenerate"],
+def add_commands(commands: CommandParser) -> None:
+    report = commands.add_command("report", write_report, "write a static HTML report of all jobs and their runs")
+    report.details = (
+        "Existing pages of runs are kept, so updating a report is fast.\n"
+        'Jobs with render_reports: "false" in their metadata are left out, and their earlier pages are removed.'
     )
+    report.examples = ["dkron report /var/www/dkron", "dkron report site --since 30d --regenerate"]
     report.add_argument("directory", metavar="DIR", type=Path)
-    report.add_argument("--since", metavar="TIME", type=parse_time, help="only runs due at this time or later")
-    report.add_argument(
-        "--runs",
-        metavar="N",
-        type=parse_count,
-        default=200,
-        help="how many runs of each job, newest first (default: 200)",
+    add_time(report, "--since", "only runs due at this time or later")
+    add_count(report, "--runs", "N", "how many runs of each job, newest first", default=200)
+    add_count(report, "--output", "BYTES", "how much of the end of each output to show", default=100_000)
+    add_count(
+        report, "--output-start", "BYTES", "how much of the start to show as well, if the output is longer", default=0
     )
-    report.add_argument(
-        "--output",
-        metavar="BYTES",
-        type=parse_count,
-        default=100_000,
-        help="how much of the end of each output to show (default: 100000)",
-    )
-    report.add_argument(
-        "--output-start",
-        metavar="BYTES",
-        type=parse_count,
-        default=0,
-        help="how much of the start to show as well, if the output is longer (default: 0)",
-    )
-    report.add_argument("--regenerate", action="store_true", help="rewrite all pages")
-    report.add_argument("--gzip", action="store_true", help="write .html.gz files, for servers that serve them")
+    add_flag(report, "--regenerate", "rewrite all pages")
+    add_flag(report, "--gzip", "write .html.gz files, for servers that serve them")
 
 
 def write_report(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.runs import report_html
-    from dkronpy.cli.runs.report_html import ReportSite
+    from dkronpy.cli.runs.report_html import ReportSite, render_index_page, render_job_page
 
     client = context.client
     site = ReportSite(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
+    index = arguments.directory / f"index{site.suffix}"
     jobs = list[Job]()
     hidden = list[str]()
     for job in client.jobs():
@@ -84,30 +65,20 @@ def write_report(context: CommandContext, arguments: Namespace) -> None:
         if removed:  # index.html and index.html.gz may both list these jobs, but only one is rewritten
             _remove_pages(arguments.directory)
         with ProgressLine("reading the runs of job") as progress:
-            for number, job in enumerate(jobs, 1):
+            for job in progress.track(jobs, len(jobs)):
                 runs[job["name"]] = _fetch_runs(client, job["name"], query, arguments.runs)
-                progress.update(number, len(jobs))
         all_runs = sorted((run for job_runs in runs.values() for run in job_runs), key=lambda run: -run["group"])
-        _write_page(
-            arguments.directory / f"index{site.suffix}", report_html.render_index_page(site, jobs, all_runs, days)
-        )
+        _write_page(index, render_index_page(site, jobs, all_runs, days))
         with ProgressLine("writing the pages of job") as progress:
-            for number, job in enumerate(jobs, 1):
+            for job in progress.track(jobs, len(jobs)):
                 job_runs = runs[job["name"]]
-                _write_page(
-                    arguments.directory / job["name"] / f"index{site.suffix}",
-                    report_html.render_job_page(site, job, job_runs),
-                )
+                _write_page(arguments.directory / job["name"] / index.name, render_job_page(site, job, job_runs))
                 written += sum(_write_run_page(client, site, run, arguments) for run in job_runs)
-                progress.update(number, len(jobs))
     except OSError as error:
-        raise CommandError(f"cannot write {error.filename}: {error.strerror}", ExitCode.USAGE) from error
-    index = arguments.directory / f"index{site.suffix}"
+        raise UsageError(f"cannot write {error.filename}: {error.strerror}") from error
     removal_note = f"\nRemoved the pages of jobs that are hidden now: {', '.join(removed)}." if removed else ""
-    context.output.print_result(
-        {"index": str(index), "jobs": len(jobs), "runs_written": written, "removed": removed},
-        f"Wrote {index}: {len(jobs)} jobs, {written} pages of runs.{removal_note}",
-    )
+    result = {"index": str(index), "jobs": len(jobs), "runs_written": written, "removed": removed}
+    context.output.print_result(result, f"Wrote {index}: {len(jobs)} jobs, {written} pages of runs.{removal_note}")
 
 
 def _remove_pages(directory: Path) -> bool:
@@ -137,11 +108,7 @@ def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments:
     if run["state"] not in ENDED_STATES or (path.exists() and not arguments.regenerate):
         return False
     try:
-        output, omission_note = (
-            _fetch_output_excerpt(client, run, arguments.output_start, arguments.output)
-            if run["output_size"]
-            else (b"", "")
-        )
+        output, omission_note = _fetch_output_excerpt(client, run, arguments.output_start, arguments.output)
     except NotFound:
         return False
     except Refused as error:
@@ -156,6 +123,8 @@ def _write_run_page(client: Client, site: ReportSite, run: Execution, arguments:
 def _fetch_output_excerpt(client: Client, run: Execution, head_bytes: int, tail_bytes: int) -> tuple[bytes, str]:
     """Return the first and the last bytes of a run's output, and a text that says what is omitted. Raises NotFound."""
     size = run["output_size"]
+    if not size:
+        return b"", ""
     skipped = max(size - tail_bytes, 0)
     chunks = list(client.output(run["job_name"], run["id"], skipped))
     tail_offset = chunks[0].offset if chunks else skipped

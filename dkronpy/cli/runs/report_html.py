@@ -8,7 +8,7 @@ from html import escape
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from dkronpy.cli.base.terminal import format_time
+from dkronpy.cli.base.terminal import format_seconds, format_time
 from dkronpy.cli.jobs.details import describe_idle_state
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.cli.runs.stats import ENDED_STATES, compute_stats, measure_seconds
@@ -91,14 +91,11 @@ def render_index_page(site: ReportSite, jobs: Sequence[Job], runs: Sequence[Exec
             )
         )
     headers = ("Job", "Schedule", "State", "Last run", "Last success", "Success", "Recent durations")
-    return site.render_page(
-        "Jobs",
-        (f"<h2>Runs per day</h2>{render_day_chart(days)}" if days else "")
-        + _render_section("Recent failures", _render_runs(site, bad, "", job=True))
-        + _render_section("Recent runs", _render_runs(site, ran, "", job=True))
-        + _render_section("Jobs", _render_table(headers, rows)),
-        "",
-    )
+    body = f"<h2>Runs per day</h2>{render_day_chart(days)}" if days else ""
+    body += _render_section("Recent failures", _render_runs(site, bad, "", job=True))
+    body += _render_section("Recent runs", _render_runs(site, ran, "", job=True))
+    body += _render_section("Jobs", _render_table(headers, rows))
+    return site.render_page("Jobs", body, "")
 
 
 def render_job_page(site: ReportSite, job: Job, runs: Sequence[Execution]) -> str:
@@ -115,15 +112,11 @@ def render_job_page(site: ReportSite, job: Job, runs: Sequence[Execution]) -> st
     chart = ""
     if stats:
         summary = stats[0]
-        record = stats[0].to_row()
-        facts["Success"] = (
-            f"{summary.success} of {summary.success + summary.failed} runs, {summary.success_rate * 100:.4g} %"
-        )
+        row = summary.to_row()
+        facts["Success"] = f"{summary.success} of {row['runs']} runs, {summary.success_rate * 100:.4g} %"
         percentiles = (("median", "p50"), ("90 %", "p90"), ("longest", "max"))
         if summary.durations:
-            facts["Durations"] = ", ".join(
-                f"{name} {format_approximate_duration(record[key])}" for name, key in percentiles
-            )
+            facts["Durations"] = ", ".join(f"{name} {format_seconds(row[key])}" for name, key in percentiles)
         chart = render_bars(summary.durations[-200:], summary.outcomes[-200:], width=900, height=120, scale=True)
     list_of_facts = _render_table((), [(escape(name), _render_text(text)) for name, text in facts.items() if text])
     title = job["displayname"] or job["name"]
@@ -144,13 +137,12 @@ def render_run_page(site: ReportSite, run: Execution, output: str, omission_note
         ("Due", format_time(run["fire_time"])),
         ("Started", format_time(run["started_at"])),
         ("Finished", format_time(run["finished_at"])),
-        ("Took", _format_duration(run)),
+        ("Took", format_seconds(measure_seconds(run))),
     ]
     shown = f'<p class="dim">{escape(omission_note)}</p>' if omission_note else ""
     table = _render_table((), [fact for fact in facts if fact[1]])
-    return site.render_page(
-        f"{run['job_name']} {run['id']}", f"{table}<h2>Output</h2>{shown}<pre>{escape(output)}</pre>", "../"
-    )
+    body = f"{table}<h2>Output</h2>{shown}<pre>{escape(output)}</pre>"
+    return site.render_page(f"{run['job_name']} {run['id']}", body, "../")
 
 
 def render_bars(values: Sequence[float], good: Sequence[bool], *, width: int, height: int, scale: bool = False) -> str:
@@ -192,10 +184,8 @@ def render_day_chart(days: Sequence[Day]) -> str:
 
 
 def _render_svg(width: int, height: int, body: str, label: str) -> str:
-    return (
-        f'<svg width="{width}" height="{height}" viewBox="0 0 {width} {height}" role="img" '
-        f'aria-label="{escape(label)}">{body}</svg>'
-    )
+    size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
+    return f'<svg {size} role="img" aria-label="{escape(label)}">{body}</svg>'
 
 
 def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
@@ -206,7 +196,7 @@ def _render_runs(site: ReportSite, runs: Iterable[Execution], root: str, *, job:
             site.link_to_run(run, root, format_time(run["fire_time"])),
             _render_state(run.get("check") or run["state"]),
             "" if run["exit_code"] is None else str(run["exit_code"]),
-            _format_duration(run),
+            format_seconds(measure_seconds(run)),
             escape(run["node_name"]),
             escape(run["trigger"]),
             escape(describe_cause(run)),
@@ -234,8 +224,3 @@ def _render_text(text: str) -> str:
 
 def _render_state(state: str) -> str:
     return f'<span class="{escape(state)}">{escape(state.replace("_", " "))}</span>'
-
-
-def _format_duration(run: Execution) -> str:
-    seconds = measure_seconds(run)
-    return "" if seconds is None else format_approximate_duration(seconds)

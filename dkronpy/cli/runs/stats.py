@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import Subcommands, add_command, parse_count, parse_time
-from dkronpy.core.values.units import format_approximate_duration
+from dkronpy.cli.base.parser import CommandParser, add_count, add_time
+from dkronpy.cli.base.terminal import format_seconds
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -53,25 +53,14 @@ class JobStats(NamedTuple):
         }
 
 
-def add_command_to(group: Subcommands) -> None:
-    stats = add_command(
-        group,
-        "stats",
-        show_stats,
-        "show success rates and durations of jobs",
-        details="The sparkline shows the durations of the last runs, relative to the longest of them.",
-        examples=["dkron execution stats backup --since 30d", "dkron execution stats --sort failed"],
-    )
+def add_command_to(group: CommandParser) -> None:
+    stats = group.add_command("stats", show_stats, "show success rates and durations of jobs")
+    stats.details = "The sparkline shows the durations of the last runs, relative to the longest of them."
+    stats.examples = ["dkron execution stats backup --since 30d", "dkron execution stats --sort failed"]
     stats.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs")
-    stats.add_argument("--since", metavar="TIME", type=parse_time, help="only runs due at this time or later")
-    stats.add_argument("--until", metavar="TIME", type=parse_time, help="only runs due at this time or earlier")
-    stats.add_argument(
-        "--limit",
-        metavar="N",
-        type=parse_count,
-        default=10_000,
-        help="how many runs, newest first; 0 means all (default: 10000)",
-    )
+    add_time(stats, "--since", "only runs due at this time or later")
+    add_time(stats, "--until", "only runs due at this time or earlier")
+    add_count(stats, "--limit", "N", "how many runs, newest first; 0 means all", default=10_000)
     stats.add_argument("--sort", choices=["name", "runs", "failed", "rate", "time"], default="name")
 
 
@@ -83,20 +72,16 @@ _SORT_KEYS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
     "time": lambda job: -(job["p50"] or 0),
 }
 _LISTING: Final = Listing(
-    (
-        Column("JOB", "job_name", keep_whole=True),
-        Column("RUNS", lambda job: str(job["runs"]), align_right=True),
-        Column(
-            "FAILED", lambda job: str(job["failed"]), align_right=True, style=lambda text: "red" if text != "0" else ""
-        ),
-        Column("SUCCESS", lambda job: f"{job['success_rate'] * 100:.4g} %", align_right=True, drop_rank=1),
-        Column("MEDIAN", lambda job: _format_seconds(job["p50"]), align_right=True, drop_rank=2),
-        Column("90 %", lambda job: _format_seconds(job["p90"]), align_right=True, drop_rank=4),
-        Column("99 %", lambda job: _format_seconds(job["p99"]), align_right=True, drop_rank=5),
-        Column("LONGEST", lambda job: _format_seconds(job["max"]), align_right=True, drop_rank=3),
-        Column("LAST RUNS", lambda job: render_sparkline(job["durations"]), drop_rank=2, keep_whole=True, style="cyan"),
-    ),
-    ("job_name", "runs", "success", "failed", "success_rate", "p50", "p90", "p99", "max", "last"),
+    Column("JOB", "job_name", keep_whole=True),
+    Column("RUNS", lambda job: str(job["runs"]), align_right=True),
+    Column("FAILED", lambda job: str(job["failed"]), align_right=True, style=lambda text: "red" if text != "0" else ""),
+    Column("SUCCESS", lambda job: f"{job['success_rate'] * 100:.4g} %", align_right=True, drop_rank=1),
+    Column("MEDIAN", lambda job: format_seconds(job["p50"], "-"), align_right=True, drop_rank=2),
+    Column("90 %", lambda job: format_seconds(job["p90"], "-"), align_right=True, drop_rank=4),
+    Column("99 %", lambda job: format_seconds(job["p99"], "-"), align_right=True, drop_rank=5),
+    Column("LONGEST", lambda job: format_seconds(job["max"], "-"), align_right=True, drop_rank=3),
+    Column("LAST RUNS", lambda job: render_sparkline(job["durations"]), drop_rank=2, keep_whole=True, style="cyan"),
+    keys="job_name runs success failed success_rate p50 p90 p99 max last",
 )
 
 
@@ -151,7 +136,3 @@ def render_sparkline(values: Sequence[float]) -> str:
         return _BAR_CHARACTERS[0] * len(values)
     levels = len(_BAR_CHARACTERS)
     return "".join(_BAR_CHARACTERS[min(int(value / maximum * levels), levels - 1)] for value in values)
-
-
-def _format_seconds(seconds: float | None) -> str:
-    return "-" if seconds is None else format_approximate_duration(seconds)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import CommandContext, ExitCode
 from dkronpy.cli.base.output import Column, Listing, format_pairs
-from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pair_option, parse_count, parse_time
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
 from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
@@ -30,7 +30,8 @@ def follow_to_end(context: CommandContext, job: str, group: int) -> int:
     printed_reasons = {""}  # an empty reason is never printed
     try:
         for run in follow_run(context, job, group):
-            executions, success = run["executions"], run["success"]
+            executions = run["executions"]
+            success = run["success"]
             reasons = {describe_cause(execution) for execution in executions if execution["state"] == "queued"}
             for reason in reasons - printed_reasons:
                 context.warn(f"{job} waits: {reason}")
@@ -73,29 +74,20 @@ def _describe_failure(execution: Execution) -> str:
 # ---- `dkron job run`, `dkron job trigger` and `dkron trigger …`: trigger runs, and list and cancel pending triggers.
 
 
-def add_commands_to(group: Subcommands) -> None:
-    """Add `dkron job run` and `dkron job trigger`."""
-    run = add_command(
-        group,
-        "run",
-        run_job,
-        "run a job now",
-        details="The server stores the request, so it survives a change of leader.",
-        examples=["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"],
-    )
+def add_commands_to(group: CommandParser) -> None:
+    run = group.add_command("run", run_job, "run a job now")
+    run.details = "The server stores the request, so it survives a change of leader."
+    run.examples = ["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"]
     _add_run_arguments(run)
-    trigger = add_command(
-        group,
-        "trigger",
-        run_job,
-        "run a job now or at a later time, with a description",
-        details="A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents "
-        "it, and catch-up decides how late it can start. A run without --at starts regardless.",
-        examples=[
-            "dkron job trigger deploy --at 2026-11-27T03:00 --type deploy --param VERSION=1.2",
-            "dkron job trigger backup --at +2h",
-        ],
+    trigger = group.add_command("trigger", run_job, "run a job now or at a later time, with a description")
+    trigger.details = (
+        "A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents it, "
+        "and catch-up decides how late it can start. A run without --at starts regardless."
     )
+    trigger.examples = [
+        "dkron job trigger deploy --at 2026-11-27T03:00 --type deploy --param VERSION=1.2",
+        "dkron job trigger backup --at +2h",
+    ]
     _add_run_arguments(trigger)
     trigger.add_argument(
         "--at",
@@ -122,8 +114,8 @@ def _parse_idempotency_key(text: str) -> str:
 
 def _add_run_arguments(command: ArgumentParser) -> None:
     command.add_argument("name", metavar="JOB")
-    add_pair_option(command, "--env", "an environment variable for this run")
-    add_pair_option(command, "--param", "a parameter of the job", "NAME=VALUE")
+    add_pairs(command, "--env", "an environment variable for this run")
+    add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
     command.add_argument(
         "--idempotency-key",
         type=_parse_idempotency_key,
@@ -138,28 +130,16 @@ def _add_run_arguments(command: ArgumentParser) -> None:
         help="print the output of the run and its retries as it is written; exit with the command's exit code, or 5 if "
         "it has none",
     )
-    wait_mode.add_argument(
-        "--wait", action="store_true", help="wait for the run and its retries to end; exit with 5 if it did not succeed"
-    )
+    add_flag(wait_mode, "--wait", "wait for the run and its retries to end; exit with 5 if it did not succeed")
 
 
-def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "trigger", "list and cancel pending triggers")
-    listing = add_command(
-        group,
-        "list",
-        list_triggers,
-        "list triggers whose run has not started",
-        examples=["dkron trigger list", "dkron trigger list --job deploy --format json"],
-    )
+def add_commands(commands: CommandParser) -> None:
+    group = commands.add_group("trigger", "list and cancel pending triggers")
+    listing = group.add_command("list", list_triggers, "list triggers whose run has not started")
+    listing.examples = ["dkron trigger list", "dkron trigger list --job deploy --format json"]
     listing.add_argument("--job", metavar="JOB", default="", help="only triggers of this job")
-    cancel = add_command(
-        group,
-        "cancel",
-        cancel_trigger,
-        "cancel a trigger whose run has not started",
-        examples=["dkron trigger cancel deploy 1795770000000612345"],
-    )
+    cancel = group.add_command("cancel", cancel_trigger, "cancel a trigger whose run has not started")
+    cancel.examples = ["dkron trigger cancel deploy 1795770000000612345"]
     cancel.add_argument("job", metavar="JOB")
     cancel.add_argument("group", metavar="RUN", type=parse_count, help="the group that `dkron trigger list` shows")
 
@@ -187,28 +167,20 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
     return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
 
 
-def build_trigger_listing(now: datetime) -> Listing:
-    return Listing(
-        (
-            Column("JOB", "job_name", keep_whole=True),
-            Column("GROUP", lambda trigger: str(trigger["group"]), keep_whole=True),
-            Column("AT", lambda trigger: format_time(trigger["at"])),
-            Column("", lambda trigger: format_relative(trigger["at"], now), drop_rank=3),
-            Column("TYPE", "trigger_type", drop_rank=1),
-            Column("BY", "triggered_by", drop_rank=2),
-            Column("DESCRIPTION", "trigger_description", drop_rank=4),
-            Column("ENVIRONMENT", lambda trigger: format_pairs(trigger["env"]), drop_rank=5),
-        ),
-        (
-            *("job_name", "group", "at", "trigger", "trigger_type", "triggered_by", "triggered_at"),
-            *("trigger_description", "env"),
-        ),
-    )
-
-
 def list_triggers(context: CommandContext, arguments: Namespace) -> None:
+    listing = Listing(
+        Column("JOB", "job_name", keep_whole=True),
+        Column("GROUP", lambda trigger: str(trigger["group"]), keep_whole=True),
+        Column("AT", lambda trigger: format_time(trigger["at"])),
+        Column("", lambda trigger: format_relative(trigger["at"], context.now), drop_rank=3),
+        Column("TYPE", "trigger_type", drop_rank=1),
+        Column("BY", "triggered_by", drop_rank=2),
+        Column("DESCRIPTION", "trigger_description", drop_rank=4),
+        Column("ENVIRONMENT", lambda trigger: format_pairs(trigger["env"]), drop_rank=5),
+        keys="job_name group at trigger trigger_type triggered_by triggered_at trigger_description env",
+    )
     triggers = context.client.triggers(arguments.job)
-    context.output.print_rows(triggers, build_trigger_listing(context.now), "No pending triggers.")
+    context.output.print_rows(triggers, listing, "No pending triggers.")
 
 
 def cancel_trigger(context: CommandContext, arguments: Namespace) -> None:

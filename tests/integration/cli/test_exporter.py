@@ -18,6 +18,7 @@ from dkronpy.cluster.metrics.job_metrics import add_to_digest
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.util import logs
+from tests.support.mentions import Mentions
 from tests.support.processes import free_port
 from tests.support.waiting import until
 
@@ -89,7 +90,7 @@ def test_dump_and_serve(path: Path) -> None:
 def test_no_history(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(logs, "configure", lambda *_: None)
     assert main(["exporter", "--history=sqlite:/nowhere/history.db"]) == 1
-    said = "dkron: there is no history in /nowhere/history.db: set --history or --data-dir to where it is\n"
+    said = Mentions("no history … /nowhere/history.db … --history … --data-dir")
     assert capsys.readouterr() == ("", said)
 
 

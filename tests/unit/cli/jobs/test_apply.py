@@ -19,6 +19,7 @@ from dkronpy.client import Client
 from dkronpy.features.whatif.api import whatif
 from tests.support.agents.api_node import api_node
 from tests.support.loop_thread import loop_thread
+from tests.support.mentions import Mentions
 from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import NOW, Dkron, Result, mentions
@@ -124,7 +125,7 @@ def test_a_directory_stands_for_its_files(client: Client, dkron: Dkron, tmp_path
 
     (folder / "empty").mkdir()
     empty = dkron("apply", str(folder), str(folder / "empty"))
-    assert (empty.code, empty.err) == (2, f"dkron: {folder / 'empty'} has no .yml, .yaml or .json files\n")
+    assert (empty.code, empty.err) == (2, Mentions(f"{folder / 'empty'} … no .yml"))
 
 
 def test_a_broken_link_in_a_directory_is_an_error(client: Client, dkron: Dkron, tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.mentions import Mentions
 from tests.support.outside.fake_api import FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
@@ -131,7 +132,7 @@ def test_problems_name_the_options(dkron: Dkron, server: FakeServer) -> None:
 
 
 def test_an_existing_job_is_not_replaced(dkron: Dkron, server: FakeServer) -> None:
-    said = "dkron: job a already exists: change it with `dkron job edit a`\n"
+    said = Mentions("job a … exists … dkron job edit a")
     server.on("PUT", "/v1/jobs/a", problem(412, "the job has changed"))  # someone was faster
     result = dkron("job", "create", "a", "--command", "x")
     assert (result.code, result.err) == (1, said)
