@@ -38,25 +38,7 @@ _HELP_SECTIONS: Final = {
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("job", "define, run and watch jobs")
     group.sections = _HELP_SECTIONS
-
-    listing = group.add_command("list", list_jobs, "list jobs")
-    listing.examples = [
-        "dkron job list --status failed",
-        "dkron job list -q backup --format json",
-        "dkron job list --tag role=web:1",
-    ]
-    listing.add_argument("-q", "--search", metavar="TEXT", help="only jobs with this in their name or display name")
-    listing.add_argument(
-        "--status",
-        choices=["success", "failed", "partially_failed", "untriggered"],
-        help="only jobs whose newest run had this result",
-    )
-    listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
-    listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
-    add_pairs(listing, "--tag", "only with this tag")
-    add_pairs(listing, "--metadata", "only with this metadata")
-    listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
-    add_flag(listing, "--reverse", "reverse the order")
+    _add_list_command(group)
 
     show = group.add_command("show", show_job, "show a job, its state and its results")
     show.examples = ["dkron job show backup --format yaml > backup.yml"]
@@ -91,6 +73,27 @@ def add_commands(commands: CommandParser) -> None:
         "RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
         "(default: the next fire, and who was told of the newest failure)",
     )
+
+
+def _add_list_command(group: CommandParser) -> None:
+    listing = group.add_command("list", list_jobs, "list jobs")
+    listing.examples = [
+        "dkron job list --status failed",
+        "dkron job list -q backup --format json",
+        "dkron job list --tag role=web:1",
+    ]
+    listing.add_argument("-q", "--search", metavar="TEXT", help="only jobs with this in their name or display name")
+    listing.add_argument(
+        "--status",
+        choices=["success", "failed", "partially_failed", "untriggered"],
+        help="only jobs whose newest run had this result",
+    )
+    listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
+    listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
+    add_pairs(listing, "--tag", "only with this tag")
+    add_pairs(listing, "--metadata", "only with this metadata")
+    listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
+    add_flag(listing, "--reverse", "reverse the order")
 
 
 def _get_last_result_time(job: Job) -> str | None:

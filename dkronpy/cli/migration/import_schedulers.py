@@ -32,6 +32,47 @@ _CRON_DIALECTS: Final = ("vixie", "busybox")
 
 
 def add_commands(group: CommandParser) -> list[CommandParser]:
+    crontab = _add_crontab_command(group)
+    systemd = group.add_command("systemd", import_systemd, "import systemd timers and their services")
+    systemd.details = (
+        f"{IMPORT_HELP_DETAILS}\n\n"
+        "Looks for a timer's service beside the timer, and in systemd's unit directories\n"
+        "of the same machine. Also finds this machine's timers by name: backup.timer."
+    )
+    systemd.examples = ["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"]
+    systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
+    kubernetes = group.add_command("kubernetes", import_kubernetes, "import Kubernetes CronJobs")
+    kubernetes.details = f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out."
+    kubernetes.examples = ["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"]
+    kubernetes.add_argument("files", metavar="FILE", nargs="+")
+    kubernetes.add_argument(
+        "--runtime",
+        default="",
+        metavar="COMMAND",
+        help="what runs the containers: kubernetes, where they stay in the cluster, or a command such as docker "
+        "(default: run commands without containers, where that is possible)",
+    )
+    nrpe = group.add_command("nrpe", import_nrpe, "import the checks of Nagios' NRPE")
+    nrpe.details = f"{IMPORT_HELP_DETAILS}\n\nFollows the file's includes."
+    nrpe.examples = ["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"]
+    nrpe.add_argument("file", metavar="FILE", type=Path)
+    nrpe.add_argument(
+        "--schedule", default="@every 5m", metavar="SCHEDULE", help="when to run each check (default: %(default)s)"
+    )
+    nrpe.add_argument(
+        "--concurrency-group",
+        default="",
+        metavar="NAME",
+        help="run as many of the checks at once as this group allows: one, or what `dkron group set NAME --max N` says",
+    )
+    commands = [crontab, systemd, kubernetes, nrpe]
+    for command in commands:
+        command.add_argument("--prefix", default="", metavar="TEXT", help="a prefix for the jobs' names")
+        add_pairs(command, "--tag", "run the jobs on nodes with this tag")
+    return commands
+
+
+def _add_crontab_command(group: CommandParser) -> CommandParser:
     crontab = group.add_command("crontab", import_crontab, "import crontabs")
     crontab.details = (
         f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
@@ -70,43 +111,7 @@ def add_commands(group: CommandParser) -> list[CommandParser]:
         default=[],
     )
     add_flag(crontab, "--record", "import nothing, but print the crontab with each command wrapped in `dkron record`")
-    systemd = group.add_command("systemd", import_systemd, "import systemd timers and their services")
-    systemd.details = (
-        f"{IMPORT_HELP_DETAILS}\n\n"
-        "Looks for a timer's service beside the timer, and in systemd's unit directories\n"
-        "of the same machine. Also finds this machine's timers by name: backup.timer."
-    )
-    systemd.examples = ["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"]
-    systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
-    kubernetes = group.add_command("kubernetes", import_kubernetes, "import Kubernetes CronJobs")
-    kubernetes.details = f"{IMPORT_HELP_DETAILS}\n\n- reads standard input. Objects of other kinds are left out."
-    kubernetes.examples = ["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"]
-    kubernetes.add_argument("files", metavar="FILE", nargs="+")
-    kubernetes.add_argument(
-        "--runtime",
-        default="",
-        metavar="COMMAND",
-        help="what runs the containers: kubernetes, where they stay in the cluster, or a command such as docker "
-        "(default: run commands without containers, where that is possible)",
-    )
-    nrpe = group.add_command("nrpe", import_nrpe, "import the checks of Nagios' NRPE")
-    nrpe.details = f"{IMPORT_HELP_DETAILS}\n\nFollows the file's includes."
-    nrpe.examples = ["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"]
-    nrpe.add_argument("file", metavar="FILE", type=Path)
-    nrpe.add_argument(
-        "--schedule", default="@every 5m", metavar="SCHEDULE", help="when to run each check (default: %(default)s)"
-    )
-    nrpe.add_argument(
-        "--concurrency-group",
-        default="",
-        metavar="NAME",
-        help="run as many of the checks at once as this group allows: one, or what `dkron group set NAME --max N` says",
-    )
-    commands = [crontab, systemd, kubernetes, nrpe]
-    for command in commands:
-        command.add_argument("--prefix", default="", metavar="TEXT", help="a prefix for the jobs' names")
-        add_pairs(command, "--tag", "run the jobs on nodes with this tag")
-    return commands
+    return crontab
 
 
 def _parse_line_name(text: str) -> tuple[int, str]:

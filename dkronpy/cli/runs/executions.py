@@ -30,7 +30,32 @@ _UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("execution", "show and kill executions", aliases=["run"])
+    _add_list_command(group)
 
+    for name, run, summary in (
+        ("show", show_execution, "show an execution"),
+        ("output", show_output, "print the output of an execution, byte for byte"),
+        ("kill", kill_execution, "kill a running execution: send TERM, and KILL after a grace period"),
+    ):
+        command = group.add_command(name, run, summary)
+        command.examples = [f"dkron execution {name} 1795246200000000000-1-n1"]
+        command.add_argument("job", metavar="JOB", nargs="?", default="", help="needed if several jobs have this id")
+        command.add_argument(
+            "id", metavar="ID", help="the id that `dkron execution list` shows, or the one of the system that ran it"
+        )
+        if name == "output":
+            command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
+
+    tail = group.add_command(
+        "tail", tail_executions, "follow the output of a job's newest execution, or of all running ones"
+    )
+    tail.details = "Without JOB, shows the output of all executions, including those that start later, until Ctrl-C."
+    tail.examples = ["dkron execution tail backup", "dkron execution tail"]
+    tail.add_argument("job", metavar="JOB", nargs="?", default="")
+    stats.add_command_to(group)
+
+
+def _add_list_command(group: CommandParser) -> None:
     listing = group.add_command("list", list_executions, "list executions, newest first")
     listing.examples = [
         "dkron execution list --job backup --status failed --since 7d",
@@ -62,29 +87,6 @@ def add_commands(commands: CommandParser) -> None:
     add_flag(listing, "--ignore-case", "find --text in upper and lower case")
     add_pairs(listing, "--tag", "only of jobs with this tag")
     add_count(listing, "--limit", "N", "how many; 0 means all", default=100)
-
-    for name, run, summary in (
-        ("show", show_execution, "show an execution"),
-        ("output", show_output, "print the output of an execution, byte for byte"),
-        ("kill", kill_execution, "kill a running execution: send TERM, and KILL after a grace period"),
-    ):
-        example = f"dkron execution {name} 1795246200000000000-1-n1"
-        command = group.add_command(name, run, summary)
-        command.examples = [example]
-        command.add_argument("job", metavar="JOB", nargs="?", default="", help="needed if several jobs have this id")
-        command.add_argument(
-            "id", metavar="ID", help="the id that `dkron execution list` shows, or the one of the system that ran it"
-        )
-        if name == "output":
-            command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
-
-    tail = group.add_command(
-        "tail", tail_executions, "follow the output of a job's newest execution, or of all running ones"
-    )
-    tail.details = "Without JOB, shows the output of all executions, including those that start later, until Ctrl-C."
-    tail.examples = ["dkron execution tail backup", "dkron execution tail"]
-    tail.add_argument("job", metavar="JOB", nargs="?", default="")
-    stats.add_command_to(group)
 
 
 def parse_states(text: str) -> str:

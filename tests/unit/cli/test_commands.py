@@ -861,12 +861,12 @@ def test_the_agent_gets_its_arguments_unparsed(dkron: Dkron, monkeypatch: pytest
 
     seen: list[Any] = []
 
-    def run(loaded: Any, *, reload: Callable[[], Any], hung_up: Callable[[], bool]) -> int:
-        before = hung_up()
+    def run(loaded: Any, *, reload: Callable[[], Any], had_sighup: Callable[[], bool]) -> int:
+        before = had_sighup()
         os.kill(os.getpid(), signal.SIGHUP)
         for number in (signal.SIGUSR1, signal.SIGQUIT):  # would kill this process
             os.kill(os.getpid(), number)
-        seen.append((loaded, reload(), before, hung_up()))
+        seen.append((loaded, reload(), before, had_sighup()))
         return 7
 
     monkeypatch.setattr(dkronpy.agent, "run", run)
@@ -887,8 +887,8 @@ def test_the_agent_gets_its_arguments_unparsed(dkron: Dkron, monkeypatch: pytest
     for number, handler in ours.items():
         signal.signal(number, handler)
     assert result.code == 7
-    loaded, again, *hung_up = seen[0]
-    assert hung_up == [False, True]
+    loaded, again, *had_sighup = seen[0]
+    assert had_sighup == [False, True]
     assert (loaded.settings.node_name, loaded.settings.server, loaded.settings.tags) == ("n7", True, {"a": "b"})
     assert again == loaded
 

@@ -106,7 +106,7 @@ def test_mistakes(dkron: Dkron, argv: list[str], message: str) -> None:
 class HostsDriver:
     """Reads the names of machines, on which every job has run each minute."""
 
-    def read(self, data: bytes, subjects: Sequence[MigratingJob], _timezone: str) -> list[Observation]:
+    def read_log(self, data: bytes, subjects: Sequence[MigratingJob], _timezone: str) -> list[Observation]:
         if not data:
             raise ValueError("it should be a log")
         runs = tuple(OldRun(START + number * MINUTE) for number in range(1, 21))
