@@ -272,7 +272,7 @@ async def api_node(
         metrics=Metrics(),
         now=now,
         local_now=now,
-        leading=lambda: False,
+        is_leader=lambda: False,
     )
     built = host.build(classes)
     if features:
