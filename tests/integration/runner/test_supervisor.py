@@ -27,16 +27,16 @@ class Listener:
     def __init__(self) -> None:
         self.result: asyncio.Future[State] = asyncio.get_running_loop().create_future()
 
-    def started(self, execution: LocalExecution, spawned: Any) -> None:
+    def on_started(self, execution: LocalExecution, spawned: Any) -> None:
         execution.spawned = spawned
 
-    def stopping(self, execution: LocalExecution, stopping: Any) -> None:
+    def on_stopping(self, execution: LocalExecution, stopping: Any) -> None:
         execution.stopping = stopping
 
-    def exited(self, _execution: LocalExecution, exited: Any) -> None:
+    def on_exited(self, _execution: LocalExecution, exited: Any) -> None:
         self.exit = exited
 
-    def finished(
+    def on_finished(
         self, _execution: LocalExecution, state: State, _exit_code: int | None = None, _error: str = ""
     ) -> None:
         self.result.set_result(state)

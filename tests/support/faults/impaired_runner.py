@@ -34,7 +34,7 @@ def old_python() -> None:
 
 
 def bugs() -> None:
-    """Raise an exception where an order is read, where it starts, or where its result is made, if its command or its
+    """Raise an exception where a dispatch is read, where it starts, or where its result is made, if its command or its
     output asks for that."""
 
     def fail_at(owner, name: str, word: str, text_of) -> None:
@@ -47,9 +47,9 @@ def bugs() -> None:
 
         setattr(owner, name, failing)
 
-    fail_at(executions, "parse", "fail-reading", lambda _executor, config: config["command"])
-    fail_at(shell, "arguments", "fail-starting", lambda config, _order: config.argv[-1])
-    fail_at(executions.ExecutionManager, "exited", "fail-ending", lambda _self, run, _exited: run.output.tail.decode())
+    fail_at(executions, "parse_executor_config", "fail-reading", lambda _executor, config: config["command"])
+    fail_at(shell, "build_argv", "fail-starting", lambda config, _dispatch: config.argv[-1])
+    fail_at(executions.ExecutionManager, "on_exited", "fail-ending", lambda _self, run, _: run.output.tail.decode())
 
 
 def refuse(numbers: list[int]) -> None:

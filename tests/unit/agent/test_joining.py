@@ -41,7 +41,7 @@ class Lonely:
         return self.now >= self.there or OWN in addresses
 
     def members(self) -> list[SimpleNamespace]:
-        return [SimpleNamespace(alive=True), SimpleNamespace(alive=self.now >= self.there)]
+        return [SimpleNamespace(is_alive=True), SimpleNamespace(is_alive=self.now >= self.there)]
 
 
 def settings(folder: Path, **given: object) -> Settings:

@@ -153,7 +153,7 @@ def started(config, executor="count", **order):
     """Start an execution as the runner does."""
     data = msgspec.msgpack.encode(Dispatch("j", 1, 1, "n", executor, config, **order))
     own = {"count": f"{__name__}:Count"}
-    code = f"from dkronpy.executors import found, __main__; found._BUILT_IN_CLASSES |= {own}; raise SystemExit(__main__.main())"
+    code = f"from dkronpy.executors import found, __main__; found._BUILT_IN_CLASSES |= {own}; exit(__main__.main())"
     process = subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=False)
     process.stdin.write(data)
     process.stdin.close()
