@@ -1,8 +1,7 @@
 """Logging to stderr: one line per message, as text or JSON, with structured fields.
 
 Fields come from `extra={"job": …, "execution": …}`. `node` is the node that writes the log; another node is a `peer`.
-Uncaught exceptions are logged with their traceback, including those in threads. asyncio logs those in tasks.
-"""
+Uncaught exceptions are logged with their traceback, including those in threads. asyncio logs those in tasks."""
 
 from __future__ import annotations
 
@@ -13,12 +12,10 @@ import sys
 import threading
 from concurrent.futures import wait
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from types import TracebackType
+from typing import Any, Final
 
 from dkronpy.util.threads import DaemonThreadPool
-
-if TYPE_CHECKING:
-    from types import TracebackType
 
 log = logging.getLogger(__name__)
 
@@ -28,8 +25,6 @@ _RESERVED_JSON_KEYS = frozenset(["time", "level", "logger", "message", "exceptio
 
 
 class _BaseFormatter(logging.Formatter):
-    """The common part of both formats."""
-
     def __init__(self, node: str) -> None:
         super().__init__()
         self._node = node
@@ -40,15 +35,13 @@ class _BaseFormatter(logging.Formatter):
         return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
     def message(self, record: logging.LogRecord) -> str:
-        """Return the message. If it can't be formatted with its arguments, return both as they are, so that nothing is
-        lost."""
+        """Return the message, or its template and arguments if they can't be formatted, so that nothing is lost."""
         try:
             return record.getMessage()
         except Exception as error:  # noqa: BLE001 -- arguments may raise anything when formatted
             return f"{_safe_str(record.msg)} {_safe_str(record.args)} (not formatted: {type(error).__name__})"
 
     def fields(self, record: logging.LogRecord) -> dict[str, Any]:
-        """Return the structured fields."""
         fields = {key: value for key, value in vars(record).items() if key not in _LOG_RECORD_ATTRIBUTES}
         fields["node"] = self._node
         return {key: fields[key] for key in _LEADING_FIELDS if key in fields} | fields
@@ -105,7 +98,8 @@ class _StderrHandler(logging.Handler):
 
     def __init__(self) -> None:
         super().__init__()
-        self._descriptor, self._encoding = sys.stderr.fileno(), sys.stderr.encoding
+        self._descriptor = sys.stderr.fileno()
+        self._encoding = sys.stderr.encoding
         self._dropped_lines = 0
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -119,7 +113,8 @@ class _StderrHandler(logging.Handler):
         self._enqueue(record)
 
     def flush(self) -> None:
-        wait([_WRITER.submit(_flush_marker)], _FLUSH_TIMEOUT_SECONDS)
+        # The writer works in order, so all earlier lines are written once this empty call has run.
+        wait([_WRITER.submit(lambda: None)], _FLUSH_TIMEOUT_SECONDS)
 
     def _enqueue(self, record: logging.LogRecord) -> None:
         _WRITER.submit(self._write, f"{self.format(record)}\n".encode(self._encoding, "backslashreplace"))
@@ -132,11 +127,7 @@ class _StderrHandler(logging.Handler):
 
 async def flush_log() -> None:
     """Wait until all lines so far are in the log."""
-    await _WRITER.run(_flush_marker)
-
-
-def _flush_marker() -> None:
-    """Do nothing. The writer works in order, so once this has run, all earlier lines are written."""
+    await _WRITER.run(lambda: None)
 
 
 # ---- Sets up the log.

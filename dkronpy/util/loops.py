@@ -13,6 +13,7 @@ from typing import Any, Final, cast
 
 from dkronpy.util.threads import DaemonThreadPool
 
+_Name = bytes | str | None
 _RESOLVER_THREADS: Final = DaemonThreadPool("host names", 500)
 _MAX_THREADS_PER_FUNCTION: Final = 8
 """This applies to each function that is passed to `asyncio.to_thread`."""
@@ -23,14 +24,7 @@ class IsolatedThreadsMixin:
     Overriding the loop's methods also covers the calls that libraries make."""
 
     async def getaddrinfo(
-        self,
-        host: bytes | str | None,
-        port: bytes | str | int | None,
-        *,
-        family: int = 0,
-        type: int = 0,
-        proto: int = 0,
-        flags: int = 0,
+        self, host: _Name, port: _Name | int, *, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
     ) -> list[Any]:
         """Look up each name in a thread of its own, and an IP address at once."""
         if host is None or is_ip_address(host):
@@ -44,8 +38,7 @@ class IsolatedThreadsMixin:
 
 
 async def canonical_name(host: str, timeout_seconds: float) -> str:
-    """Return a host's full name as the resolver knows it, or "" if it gives none. Raises UnicodeError or OSError,
-    including TimeoutError."""
+    """Return a host's full name, or "" if the resolver has none. Raises UnicodeError, TimeoutError or OSError."""
     async with asyncio.timeout(timeout_seconds):
         addresses = await asyncio.get_running_loop().getaddrinfo(host, None, flags=socket.AI_CANONNAME)
     return next((name for _, _, _, name, _ in addresses if name), "")

@@ -7,17 +7,15 @@ from collections.abc import Callable, Coroutine, Generator
 from contextlib import contextmanager
 from typing import Any
 
+_Work = Coroutine[Any, Any, object]
+
 
 class TaskEndedError(Exception):
     """A task that is still needed has ended."""
 
 
 def start_critical_task(
-    group: asyncio.TaskGroup,
-    work: Coroutine[Any, Any, object],
-    name: str,
-    *,
-    may_end: Callable[[], bool] = lambda: False,
+    group: asyncio.TaskGroup, work: _Work, name: str, *, may_end: Callable[[], bool] = lambda: False
 ) -> asyncio.Task[None]:
     """Run `work` in the group until the task is cancelled. It may also end by itself when `may_end` returns true.
 
@@ -47,7 +45,7 @@ def translate_spurious_cancel(replacement: Exception) -> Generator[None]:
         raise replacement from error
 
 
-async def _supervise(work: Coroutine[Any, Any, object], name: str, may_end: Callable[[], bool]) -> None:
+async def _supervise(work: _Work, name: str, may_end: Callable[[], bool]) -> None:
     try:
         with translate_spurious_cancel(TaskEndedError(f"{name} was cancelled unexpectedly")):
             await work

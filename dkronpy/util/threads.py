@@ -130,8 +130,7 @@ class StallSafeReader(Generic[T]):
         self._pending_read: Future[None] | None = None
 
     def __call__(self) -> T:
-        """Return a fresh result, or the previous one if the function hangs. Only the first caller then waits,
-        briefly."""
+        """Return a fresh result, or the previous one if the function hangs. Then only the first caller waits a bit."""
         if self._pending_read is None or self._pending_read.done():
             self._pending_read = self._thread.submit(self._refresh)
             wait([self._pending_read], _MAX_READ_WAIT_SECONDS)

@@ -1,6 +1,7 @@
-"""A cluster of one leader and some nodes on a virtual clock, without I/O: the real scheduler and plans, with dictionaries
-as the store and the history. One seed decides everything that goes wrong between a plan and its effects: the leader
-dies before or after a commit, reports arrive late or twice, nodes lose their session, edits are seen late."""
+"""A cluster of one leader and some nodes on a virtual clock, without I/O: the real scheduler state and planner, with
+dictionaries as the store and the history. One seed decides everything that goes wrong between a plan and its effects:
+the leader dies before or after a commit, reports arrive late or twice, nodes lose their session, edits are seen
+late."""
 
 from __future__ import annotations
 
@@ -212,8 +213,7 @@ class World:
     # ---- leaders
 
     def take_lead(self) -> None:
-        """Load a scheduler state and lead. A leader that waits for its clock, or dies during the correction, doesn't get that
-        far."""
+        """Load a scheduler state and lead, unless the leader waits for its clock or dies during the correction."""
         store = self.store
         self._told = self.clock_off
         while store.cursor is not None and (back := self._back()) is not None:

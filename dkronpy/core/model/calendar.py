@@ -39,10 +39,9 @@ class Blackout(Document, frozen=True, gc=False, omit_defaults=True):
     def to_document(self) -> dict[str, Any]:
         """Return only `start` and `end` for a one-off blackout, and only the other fields for a recurring one."""
         document = super().to_document()
+        names = ["schedule", "duration", "timezone"] if self.timezone else ["schedule", "duration"]
         if self.start is not None and self.end is not None:
             names = ["start", "end"]
-        else:
-            names = ["schedule", "duration", "timezone"] if self.timezone else ["schedule", "duration"]
         return {name: document[name] for name in names}
 
 

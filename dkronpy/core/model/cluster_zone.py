@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -45,7 +46,7 @@ class ClusterZone(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def pinned(self) -> ClusterZone:
         """A copy that no longer follows the time zone of a server's host."""
-        return msgspec.structs.replace(self, follows="")
+        return replace(self, follows="")
 
     def with_zone(self, name: str, rule: str, now: TimeNs, *, by: str) -> ClusterZone:
         """Return a copy in which the given zone applies from the next whole second after `now`."""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from enum import StrEnum
+from graphlib import CycleError, TopologicalSorter
 from typing import Annotated, Any, Final
 
 from pydantic import Field, GetJsonSchemaHandler
@@ -92,8 +94,7 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class DependencyLoopError(ValueError):
-    """Raised for jobs that would start each other forever. `path` leads from a job through its dependents back to
-    it."""
+    """Raised for jobs that would start each other forever. `path` lists them, from a job back to itself."""
 
     def __init__(self, path: Sequence[str]) -> None:
         super().__init__(f"a loop of parents: {' → '.join(path)}")
@@ -110,41 +111,31 @@ def find_ancestors(name: str, parents: Callable[[str], Collection[str]], limit: 
             break
         for parent in parents(job):
             if parent == name:
-                raise DependencyLoopError([name, *_path_to_descendant(job, name, children)])
+                path = [name, job]
+                while path[-1] != name:
+                    path.append(children[path[-1]])
+                raise DependencyLoopError(path)
             if parent not in children:
                 children[parent] = job
                 queue.append(parent)
     return queue[1:]
 
 
-def _path_to_descendant(job: str, name: str, children: Mapping[str, str]) -> list[str]:
-    path = [job]
-    while path[-1] != name:
-        path.append(children[path[-1]])
-    return path
-
-
 def topological_layers(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
     """Group jobs into layers so that each job comes after its parents. `jobs` maps each job to its parents, and parents
     that are not in `jobs` are ignored. Raises DependencyLoopError."""
-    remaining = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
-    children: dict[str, list[str]] = {}
-    for name, parents in remaining.items():
-        for parent in parents:
-            children.setdefault(parent, []).append(name)
+    graph = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
+    sorter = TopologicalSorter[str](dict.fromkeys(jobs, ()))  # Adding all jobs first keeps their order.
+    for name, parents in graph.items():
+        sorter.add(name, *parents)
+    with suppress(CycleError):  # The jobs of a loop never become ready, and are reported below.
+        sorter.prepare()
     layers: list[list[str]] = []
-    layer = [name for name, parents in remaining.items() if not parents]
-    while layer:
-        layers.append(layer)
-        next_layer: list[str] = []
-        for name in layer:
-            del remaining[name]
-            for child in children.get(name, ()):
-                remaining[child].discard(name)
-                if not remaining[child]:
-                    next_layer.append(child)
-        layer = next_layer
-    if remaining:
+    while layer := sorter.get_ready():
+        layers.append(list(layer))
+        sorter.done(*layer)
+    placed = {name for layer in layers for name in layer}
+    if remaining := {name: parents - placed for name, parents in graph.items() if name not in placed}:
         raise DependencyLoopError(_find_loop(remaining))
     return layers
 

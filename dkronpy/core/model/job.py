@@ -11,13 +11,12 @@ from enum import StrEnum
 from typing import Annotated, Any, Final, cast
 
 import msgspec
+from msgspec.structs import replace
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
 from dkronpy.core.model.calendar import Blackouts
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.job_state import (
-    JobState,
-)
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
 from dkronpy.core.model.retention import JobRetention
@@ -173,8 +172,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     schedules: Annotated[List[ScheduleEntry], Field(max_length=MAX_SCHEDULES)] = ()
     """More schedules. The job fires when any of them does."""
     spread: WholeSeconds = 0
-    """Delays every fire by the same time, between zero and this duration, that is derived from the job's name. In whole
-    seconds."""
+    """Delays every fire by the same number of seconds, up to this duration. It is derived from the job's name."""
     calendars: Annotated[List[Name], Field(max_length=MAX_SCHEDULES), AfterValidator(_deduplicate)] = ()
     """Names of calendars that exclude fires, in addition to those that apply to all jobs."""
     blackouts: Blackouts = ()
@@ -187,15 +185,14 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     owner_email: Text = ""
     disabled: bool = False
     shadow: bool = False
-    """Records when and where the job would run, but starts nothing and tells nobody."""
+    """Records when and where the job would run, but starts nothing and notifies nobody."""
     tags: TextMap = {}
     """The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes."""
     metadata: ValueMap = {}
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
     retry: RetryPolicy = RetryPolicy()
     parent_job: Text = ""
-    """Runs the job after each success of this one. This is Dkron's way to name a single parent; `depends_on` can name
-    several."""
+    """Runs the job after each success of this one, as in Dkron. `depends_on` can name several parents."""
     depends_on: Dependency | None = None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
     processors: Annotated[dict[MapKey, ValueMap], Field(max_length=MAX_MAP_ENTRIES)] = {}
@@ -221,8 +218,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     queue_limit: Annotated[int, Field(ge=1, le=MAX_QUEUED_RUNS)] = 100
     """How many of the job's runs may wait at a time, whatever they wait for."""
     concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_CONCURRENCY_GROUPS)] = ()
-    """Each run holds a place in one of these groups while it is in flight. It waits until one of them has a free
-    place."""
+    """Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot."""
     priority: Annotated[int, Field(ge=-100, le=100)] = 0
     """Among runs that wait for the same concurrency group, those with the highest priority go first."""
     wait_for_target: Seconds = 0
@@ -231,16 +227,16 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     retention: JobRetention = JobRetention()
     """How much of the job's history is kept."""
     notify: NotifySettings = NotifySettings()
-    """Who is told about the job, and of what."""
+    """Who is notified about the job, and of which events."""
     grace: Seconds = 60 * SECOND
-    """How late a run may start before that counts as a failure. If the job runs elsewhere: how late it may report."""
+    """How late a run may start before that counts as a failure. For an external job: how late it may report."""
     expected: Seconds = 0
     """How long a run may take before that counts as a failure. 0s: far longer than earlier runs."""
     parameters: Annotated[List[Parameter], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If
     the job also runs without triggers, each needs a default."""
     notes: LongText = ""
-    """What people should know about the job, such as what to do when it fails. In Markdown."""
+    """What users should know about the job, such as what to do when it fails. In Markdown."""
     source: Annotated[str, READ_ONLY] = ""
     """The directory on the servers that defines the job; empty if there is none. Only its files can change the job."""
     removed_from: Annotated[str, READ_ONLY] = ""
@@ -326,18 +322,15 @@ def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, st
         invalid_fields = {field.partition(".")[0] for field, _ in error.errors}
         valid_data = {key: value for key, value in cast("dict[str, Any]", data).items() if key not in invalid_fields}
         job = parse_document(Job, {"name": "unnamed", **valid_data})
-    schedule_optional = not invalid_fields.isdisjoint(_SCHEDULE_ALTERNATIVES)
+    # Each of these fields can replace `schedule`. If one was dropped above, a missing schedule is no further mistake.
+    schedule_optional = not invalid_fields.isdisjoint(("schedules", "parent_job", "depends_on", "executor"))
     problems = [*_find_conflicts(job, schedule_optional=schedule_optional), *extra_checks(job)]
     errors += [(field, message) for field, message in problems if field.partition(".")[0] not in invalid_fields]
     if errors:
         raise SpecError(errors)
     if isinstance(data, dict) and data.get("concurrency") == "":
-        return msgspec.structs.replace(job, empty_concurrency=True)
+        return replace(job, empty_concurrency=True)
     return job
-
-
-_SCHEDULE_ALTERNATIVES: Final = frozenset({"schedules", "parent_job", "depends_on", "executor"})
-"""The fields that can replace `schedule`."""
 
 
 def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
@@ -350,10 +343,9 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
-    fires = bool(job.schedules or job.parents) or job.schedule.strip().lower() not in ("", "@manually")
-    yield from find_parameter_problems(
-        job.parameters, needs_defaults=fires, schedule_envs=[entry.env for entry in job.schedules]
-    )
+    runs_untriggered = bool(job.schedules or job.parents) or job.schedule.strip().lower() not in ("", "@manually")
+    envs = [entry.env for entry in job.schedules]
+    yield from find_parameter_problems(job.parameters, needs_defaults=runs_untriggered, schedule_envs=envs)
 
 
 class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

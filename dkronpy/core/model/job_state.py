@@ -104,7 +104,6 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     spent: bool = False
     """Whether the job is ephemeral and has succeeded. It does not fire any more, and is about to be deleted."""
     figures: RunStatistics = RunStatistics()
-    """The statistics for the job's metrics."""
     outage: Outage | None = None
     """The job's newest outage, also after it has ended."""
     flapping: Flapping | None = None
@@ -144,5 +143,5 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 def last_finished_execution(state: JobState) -> ExecutionSummary | None:
-    ended = [mark for mark in (state.last_good, state.last_bad) if mark is not None]
-    return max(ended, key=lambda mark: mark.finished, default=None)
+    ended = [summary for summary in (state.last_good, state.last_bad) if summary is not None]
+    return max(ended, key=lambda summary: summary.finished, default=None)

@@ -38,15 +38,14 @@ class UniqueNameGenerator:
     def __init__(self, prefix: str = "", taken: Iterable[str] = ()) -> None:
         self._prefix = prefix
         self._taken = set(taken)
-        self._numbers: dict[str, int] = {}
-        """The last number that each name got."""
+        self._last_numbers: dict[str, int] = {}
 
     def generate(self, preferred: str) -> str:
         base_name = to_job_name(self._prefix + preferred)
-        number = self._numbers.get(base_name, 0) + 1
+        number = self._last_numbers.get(base_name, 0) + 1
         while (name := _append_number(base_name, number)) in self._taken:
             number += 1
-        self._numbers[base_name] = number
+        self._last_numbers[base_name] = number
         self._taken.add(name)
         return name
 

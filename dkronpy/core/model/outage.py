@@ -6,6 +6,7 @@ the message about it is due, so that a change of leader can't lose the message."
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
@@ -64,16 +65,16 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 def _validate_threshold(text: str) -> str:
+    with suppress(ValueError):
+        if not text or (text.isdecimal() and 1 <= int(text) <= 1000):
+            return text
+        if not text.isdecimal() and parse_duration_with_unit(text) <= MAX_DURATION_NS:
+            return text
     fix = "write a number of failures from 1 to 1000, such as 3, or a duration, such as 20m"
-    try:
-        valid = not text or (
-            1 <= int(text) <= 1000 if text.isdecimal() else parse_duration_with_unit(text) <= MAX_DURATION_NS
-        )
-    except ValueError:
-        valid = False
-    if not valid:
-        raise ValueError(f"can't be {text[:40]!r}: {fix}")
-    return text
+    raise ValueError(f"can't be {text[:40]!r}: {fix}")
+
+
+_Events = Annotated[List[Annotated[NotifyEvent, CHOICE]], Field(max_length=len(NotifyEvent))]
 
 
 class NotifySettings(Document, frozen=True, gc=False, omit_defaults=True):
@@ -82,19 +83,16 @@ class NotifySettings(Document, frozen=True, gc=False, omit_defaults=True):
     to: Annotated[List[Name], Field(max_length=MAX_CHANNELS)] | None = None
     """Names of channels, or `owner` for mail to `owner_email`. An empty list: nobody. Missing: the channels whose rules
     match the job, or else the default ones."""
-    on: Annotated[List[Annotated[NotifyEvent, CHOICE]], Field(max_length=len(NotifyEvent))] = (
-        NotifyEvent.FAILURE,
-        NotifyEvent.RECOVERY,
-    )
+    on: _Events = (NotifyEvent.FAILURE, NotifyEvent.RECOVERY)
     every: Duration = DAY
     """How often to remind that the job still fails. 0s: never."""
     after: Annotated[Text, AfterValidator(_validate_threshold)] = ""
-    """How many runs in a row must fail before somebody is told, such as 3, or for how long the job must be broken, such
-    as 20m. Empty: the first failure is told."""
+    """How many runs in a row must fail before a notification is sent, such as 3, or for how long the job must be
+    broken, such as 20m. Empty: the first failure is reported."""
     level: Annotated[Urgency, CHOICE] = Urgency.NORMAL
-    """`urgent` wakes people: neither quiet times nor limits hold its messages back."""
+    """`urgent` may wake users: neither quiet hours nor rate limits hold its messages back."""
     escalate: Escalation | None = None
-    """Who is told next if nobody takes a failure."""
+    """Who is notified next if nobody acknowledges a failure."""
 
     @property
     def min_failures(self) -> int:

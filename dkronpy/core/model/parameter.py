@@ -17,9 +17,7 @@ from dkronpy.core.values.scalars import as_bool, as_text, describe_type
 
 MAX_PARAMETER_CHARS: Final = 10_000
 _INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
-_NUMBER_PATTERN: Final = re.compile(
-    r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?", re.ASCII
-)
+_NUMBER_PATTERN: Final = re.compile(r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?")
 
 
 class ParameterType(StrEnum):
@@ -92,7 +90,8 @@ def build_trigger_env(
             if name in values or name in env:
                 run_env[name] = validate_parameter_value(parameter, values[name] if name in values else env[name])
             elif parameter.default is None:
-                errors.append((f"parameters.{name}", f"is missing: it is {_TYPE_DESCRIPTIONS[parameter.type]}"))
+                description, _ = _TYPES[parameter.type]
+                errors.append((f"parameters.{name}", f"is missing: it is {description}"))
         except ValueError as error:
             errors.append((field, str(error)))
     if errors:
@@ -111,26 +110,24 @@ def find_parameter_problems(
         field = f"parameters.{index}"
         if parameter.name in names[:index]:
             errors.append((f"{field}.name", f"{parameter.name} appears twice"))
-        if parameter.default is not None:
-            _collect_error(errors, f"{field}.default", parameter, parameter.default)
-        elif needs_defaults:
+        values = {f"{field}.default": parameter.default}
+        for position, env in enumerate(schedule_envs):
+            values[f"schedules.{position}.env.{parameter.name}"] = env.get(parameter.name)
+        if parameter.default is None and needs_defaults:
             message = "is missing: the job also runs without a trigger, and then uses the defaults"
             errors.append((f"{field}.default", message))
-        for position, env in enumerate(schedule_envs):
-            if parameter.name in env:
-                _collect_error(errors, f"schedules.{position}.env.{parameter.name}", parameter, env[parameter.name])
+        for path, value in values.items():
+            try:
+                if value is not None:
+                    validate_parameter_value(parameter, value)
+            except ValueError as error:
+                errors.append((path, str(error)))
     return errors
 
 
-def _collect_error(errors: list[tuple[str, str]], field: str, parameter: Parameter, value: str) -> None:
-    try:
-        validate_parameter_value(parameter, value)
-    except ValueError as error:
-        errors.append((field, str(error)))
-
-
 def _convert(type: ParameterType, value: object) -> str:
-    text = _CONVERTERS[type](value)
+    _, convert = _TYPES[type]
+    text = convert(value)
     if len(text) > MAX_PARAMETER_CHARS:
         raise ValueError(f"is too long: at most {MAX_PARAMETER_CHARS} characters")
     return text
@@ -169,27 +166,13 @@ def _convert_boolean(value: object) -> str:
 
 
 def _describe(value: object) -> str:
-    return (
-        repr(value)[:40]
-        if isinstance(value, str | int | float) and not _is_huge_integer(value)
-        else describe_type(value)
-    )
+    is_huge = isinstance(value, int) and value.bit_length() > 1000  # Python may refuse to write it in decimal.
+    return repr(value)[:40] if isinstance(value, str | int | float) and not is_huge else describe_type(value)
 
 
-def _is_huge_integer(value: object) -> bool:
-    """Return whether this is an integer that is too large for Python to write in decimal."""
-    return isinstance(value, int) and value.bit_length() > 1000
-
-
-_CONVERTERS: Final[dict[ParameterType, Callable[[object], str]]] = {
-    ParameterType.STRING: _convert_string,
-    ParameterType.INTEGER: _convert_integer,
-    ParameterType.NUMBER: _convert_number,
-    ParameterType.BOOLEAN: _convert_boolean,
-}
-_TYPE_DESCRIPTIONS: Final = {
-    ParameterType.STRING: "a string",
-    ParameterType.INTEGER: "an integer",
-    ParameterType.NUMBER: "a number",
-    ParameterType.BOOLEAN: "true or false",
+_TYPES: Final[dict[ParameterType, tuple[str, Callable[[object], str]]]] = {
+    ParameterType.STRING: ("a string", _convert_string),
+    ParameterType.INTEGER: ("an integer", _convert_integer),
+    ParameterType.NUMBER: ("a number", _convert_number),
+    ParameterType.BOOLEAN: ("true or false", _convert_boolean),
 }

@@ -32,11 +32,10 @@ def find_plaintext_secrets(job: Job) -> Iterator[tuple[str, str]]:
             yield f"parameters.{index}.default", f"{_READABLE_WARNING}: {_suggest_fix(job, name)}"
     for processor, options in job.processors.items():
         hidden = hidden_options.hidden_processor_options(processor, options)
-        fix = "processors can't use what dkron secret set stores, so " + (
-            "name an entry of the servers' dkron-processor-elasticsearch.yml in config"
-            if processor == "elasticsearch"
-            else "keep it in a file on the servers if the processor can read one"
-        )
+        fix = "keep it in a file on the servers if the processor can read one"
+        if processor == "elasticsearch":
+            fix = "name an entry of the servers' dkron-processor-elasticsearch.yml in config"
+        fix = f"processors can't use what dkron secret set stores, so {fix}"
         for option in dict.fromkeys((*hidden, *_names_with_passwords(options))):
             warning = _STORED_WARNING if option in hidden else _READABLE_WARNING
             yield f"processors.{processor}.{option}", f"{warning}: {fix}"

@@ -10,6 +10,7 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.values.document import Document
@@ -155,8 +156,7 @@ class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A cluster-wide limit on the runs in flight of all jobs that name the group. A group without a definition allows
-    one run."""
+    """A cluster-wide limit on the runs in flight of all jobs that name the group."""
 
     max: int = 1
     description: str = ""
@@ -204,7 +204,7 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return the executions, each with the run's `env` and `origin`."""
         if not self.env and self.origin is None:
             return self.executions
-        return tuple(msgspec.structs.replace(e, env=self.env, origin=self.origin) for e in self.executions)
+        return tuple(replace(e, env=self.env, origin=self.origin) for e in self.executions)
 
 
 # ---- Backfills: requests to run fires of the past, and their progress.

@@ -17,12 +17,11 @@ class Reference(NamedTuple):
 
 
 MAIL_SERVER: Final = Reference("mail")
-_MISSING_OWNER_ADDRESS: Final = Reference("address")
-"""The reference of a job that notifies its owner but has no `owner_email`."""
 
 
 def find_references(job: Job) -> set[Reference]:
-    owner = MAIL_SERVER if job.owner_email else _MISSING_OWNER_ADDRESS
+    # A job that notifies its owner without an `owner_email` refers to an address, which is always missing.
+    owner = MAIL_SERVER if job.owner_email else Reference("address")
     return {
         *[owner if name == OWNER_CHANNEL else Reference("channel", name) for name in job.notify.channels],
         *[Reference("secret", name) for _, name in find_job_secrets(job)],

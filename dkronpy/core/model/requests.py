@@ -161,9 +161,8 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
     def check(self) -> None:
         if self.state is not None and self.state not in IMPORTABLE_STATES:
-            raise ValueError(
-                f"state must be one of {', '.join(sorted(IMPORTABLE_STATES))}: only executions that have ended can be written"
-            )
+            states = ", ".join(sorted(IMPORTABLE_STATES))
+            raise ValueError(f"state must be one of {states}: only executions that have ended can be written")
         if self.state is None and self.success and self.finished_at is None:
             raise ValueError("finished_at is missing: an execution that succeeded has ended")
 
@@ -209,7 +208,6 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
 
 
 def _build_origin(spec: ExecutionSpec) -> TriggerOrigin | None:
-    """Return the details of the trigger; None if none are given."""
     if not (spec.trigger_type or spec.trigger_description or spec.trigger_data):
         return None
     data = as_json(spec.trigger_data) if spec.trigger_data else ""
@@ -225,20 +223,17 @@ def _decode_output(spec: ExecutionSpec) -> bytes:
         field = "output_base64" if spec.output_base64 else "output"
         raise SpecError([(field, f"can't be read: {error}")]) from None
     if len(output) > MAX_OUTPUT_PART_BYTES:
-        raise SpecError(
-            [("output", f"is too long: at most {MAX_OUTPUT_PART_BYTES} bytes. Send it in parts, with output_offset")]
-        )
+        problem = f"is too long: at most {MAX_OUTPUT_PART_BYTES} bytes. Send it in parts, with output_offset"
+        raise SpecError([("output", problem)])
     return output
 
 
 # ---- The body of a request in which a host reports a run.
 
-_RUN_ID_PATTERN: Final = re.compile(r"[A-Za-z0-9-]{1,64}")
-
 
 def is_run_id(text: str) -> bool:
     """Return whether the text is a valid id for an external run."""
-    return _RUN_ID_PATTERN.fullmatch(text) is not None
+    return re.fullmatch(r"[A-Za-z0-9-]{1,64}", text) is not None
 
 
 def _validate_host(name: str) -> str:
@@ -270,7 +265,6 @@ class ExternalRunSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def usage(self) -> Usage | None:
-        """The resources that the run has used, or None if the host did not report them."""
         return None if self.cpu_seconds is None else Usage(round(self.cpu_seconds * SECOND), self.max_memory)
 
 

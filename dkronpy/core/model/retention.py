@@ -1,11 +1,12 @@
 """A job's own limits for its history.
 
 Each limit may be `none`. A limit of 0 is rejected: it would delete every run, although 0 means "no limit" elsewhere. An
-older version may have stored a 0, which counts as no limit.
-"""
+older version may have stored a 0, which counts as no limit."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -13,7 +14,7 @@ from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapVa
 
 from dkronpy.core.values.document import Document, FormatWith
 from dkronpy.core.values.fields import Duration, Size
-from dkronpy.core.values.units import DurationNs, format_duration, format_size
+from dkronpy.core.values.units import format_duration, format_size
 
 UNLIMITED_AGE_OR_SIZE: Final = 1 << 62
 """Stands for `none` as nanoseconds or bytes. Its sum with a time still fits into 64 bits."""
@@ -34,16 +35,8 @@ def _accept_none(no_limit: int) -> WrapValidator:
     return WrapValidator(read)
 
 
-def _format_runs(count: int) -> int:
-    return count or UNLIMITED_RUNS
-
-
-def _format_age(ns: DurationNs) -> str:
-    return "none" if ns in (0, UNLIMITED_AGE_OR_SIZE) else format_duration(ns)
-
-
-def _format_size_limit(size: int) -> str:
-    return "none" if size in (0, UNLIMITED_AGE_OR_SIZE) else format_size(size)
+def _format_limit(write: Callable[[int], str], limit: int) -> str:
+    return "none" if limit in (0, UNLIMITED_AGE_OR_SIZE) else write(limit)
 
 
 _RUNS_SCHEMA: Final = {
@@ -53,11 +46,11 @@ _Runs = Annotated[
     int,
     Field(ge=1, le=UNLIMITED_RUNS),
     _accept_none(UNLIMITED_RUNS),
-    FormatWith(_format_runs),
+    FormatWith(lambda count: count or UNLIMITED_RUNS),
     WithJsonSchema(_RUNS_SCHEMA, "validation"),
 ]
-_Age = Annotated[Duration, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(_format_age)]
-_Size = Annotated[Size, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(_format_size_limit)]
+_Age = Annotated[Duration, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(partial(_format_limit, format_duration))]
+_Size = Annotated[Size, _accept_none(UNLIMITED_AGE_OR_SIZE), FormatWith(partial(_format_limit, format_size))]
 
 
 class JobRetention(Document, frozen=True, gc=False, omit_defaults=True):
@@ -75,17 +68,8 @@ class JobRetention(Document, frozen=True, gc=False, omit_defaults=True):
     """How much of each output to keep, from its end."""
 
 
-_NO_LIMITS: Final = JobRetention(
-    UNLIMITED_RUNS,
-    UNLIMITED_AGE_OR_SIZE,
-    UNLIMITED_AGE_OR_SIZE,
-    UNLIMITED_RUNS,
-    UNLIMITED_AGE_OR_SIZE,
-    UNLIMITED_AGE_OR_SIZE,
-)
-
-
 def retention_overrides(retention: JobRetention) -> dict[str, int]:
     """Return the limits that a job sets itself, by field name. They override the servers' retention settings."""
     fields = msgspec.structs.asdict(retention)
-    return {name: value or getattr(_NO_LIMITS, name) for name, value in fields.items() if value is not None}
+    unlimited = {name: UNLIMITED_RUNS if name.endswith("count") else UNLIMITED_AGE_OR_SIZE for name in fields}
+    return {name: value or unlimited[name] for name, value in fields.items() if value is not None}

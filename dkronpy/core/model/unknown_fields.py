@@ -1,5 +1,4 @@
-"""Finds misspelt fields in what users write. Records ignore unknown fields, so a misspelt one would silently do
-nothing."""
+"""Finds misspelt fields in what users write. Records ignore unknown fields, so a typo would silently do nothing."""
 
 from __future__ import annotations
 
@@ -7,91 +6,66 @@ import functools
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Set
 from difflib import get_close_matches
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final, cast, get_args, get_origin
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.options import executors, processors
-from dkronpy.core.options.options import OptionReader, PluginDescription, option_types
+from dkronpy.core.options.options import FieldProblem, OptionReader, PluginDescription, option_types
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
 
+_Object = dict[Any, Any]
 MAX_REPORTED_FIELDS: Final = 50
 _MAX_FIELD_NAME_CHARS: Final = 64
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
-    "after": ("depends_on",),
-    "annotations": ("metadata",),
-    "attempts": ("retries",),
-    "backoff": ("factor", "retry"),
-    "cmd": ("command",),
-    "concurrency_policy": ("concurrency",),
-    "cron": ("schedule",),
-    "crontab": ("schedule",),
-    "delay": ("initial", "spread"),
-    "dependencies": ("depends_on",),
-    "description": ("displayname",),
-    "directory": ("cwd",),
-    "email": ("owner_email",),
-    "end": ("expires_at", "to"),
-    "end_date": ("expires_at",),
-    "environment": ("env",),
-    "expression": ("schedule",),
-    "for": ("after",),
-    "input": ("payload",),
-    "interval": ("schedule", "every"),
-    "jitter": ("spread",),
-    "labels": ("metadata",),
-    "limit": ("max",),
+    "displayname": ("description", "title"),
+    "owner_email": ("email",),
+    "metadata": ("annotations", "labels"),
+    "disabled": ("suspend",),
+    "schedule": ("cron", "crontab", "expression", "interval"),
+    "timezone": ("tz", "zone"),
+    "starts_at": ("since", "start", "start_date"),
+    "expires_at": ("end", "end_date", "until"),
+    "end": ("until",),
+    "from": ("since", "start"),
+    "to": ("end", "until"),
+    "depends_on": ("after", "dependencies", "needs"),
+    "parent_job": ("parent",),
+    "concurrency": ("concurrency_policy", "overlap"),
+    "max": ("limit", "maximum"),
+    "retries": ("attempts", "retrys"),
+    "initial": ("delay",),
+    "factor": ("backoff", "multiplier"),
     "maximum": ("max",),
-    "max": ("maximum",),
-    "memory": ("mem_limit",),
-    "multiplier": ("factor",),
-    "needs": ("depends_on",),
-    "notifications": ("notify",),
-    "overlap": ("concurrency",),
-    "parent": ("parent_job",),
-    "repeat_interval": ("every",),
-    "retrys": ("retries",),
-    "run_as": ("su",),
-    "script": ("command",),
-    "severity": ("level",),
-    "since": ("starts_at", "from"),
-    "splay": ("spread",),
-    "start": ("starts_at", "from"),
-    "start_date": ("starts_at",),
-    "stdin": ("payload",),
-    "suspend": ("disabled",),
-    "threshold": ("after",),
-    "title": ("displayname",),
-    "tz": ("timezone",),
-    "until": ("expires_at", "end", "to"),
-    "urgency": ("level",),
-    "urgent": ("level",),
-    "user": ("su",),
-    "variables": ("env",),
-    "working_directory": ("cwd",),
-    "zone": ("timezone",),
+    "retry": ("backoff",),
+    "spread": ("delay", "jitter", "splay"),
+    "notify": ("notifications",),
+    "after": ("for", "threshold"),
+    "every": ("interval", "repeat_interval"),
+    "level": ("severity", "urgency", "urgent"),
+    "command": ("cmd", "script"),
+    "cwd": ("directory", "working_directory"),
+    "env": ("environment", "variables"),
+    "mem_limit": ("memory",),
+    "payload": ("input", "stdin"),
+    "su": ("run_as", "user"),
 }
-"""Other systems' names for our fields."""
-_OPPOSITES: Final = {
-    **dict.fromkeys(("active", "enable", "enabled"), "disabled"),
-    **dict.fromkeys(
-        ("sslverify", "tlsverify", "tlsverifypeer", "verify", "verifypeer", "verifytls"), "tlsNoVerifyPeer"
-    ),
-}
+"""Our fields, with other systems' names for them. If a name fits several fields, the first is suggested."""
+_VERIFY_NAMES: Final = ("sslverify", "tlsverify", "tlsverifypeer", "verify", "verifypeer", "verifytls")
+_ENABLED_NAMES: Final = ("active", "enable", "enabled")
+_OPPOSITES: Final = dict.fromkeys(_ENABLED_NAMES, "disabled") | dict.fromkeys(_VERIFY_NAMES, "tlsNoVerifyPeer")
 """Other systems' names for boolean fields that mean the opposite of ours."""
 
 
-def find_unknown_fields(
-    record: type[Document], data: object, ignored: Collection[str] = frozenset()
-) -> list[tuple[str, str]]:
+def find_unknown_fields(record: type[Document], data: object, ignored: Collection[str] = ()) -> list[FieldProblem]:
     """Return (path, message with a suggestion) for each field of a decoded object, at any depth, that the record type
     doesn't have. For a job, this includes the options of its executor and processors. The `ignored` fields are allowed
     at the top level."""
     if not isinstance(data, dict):
         return []
-    fields: dict[Any, Any] = data
+    fields: _Object = data
     names = _inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
@@ -102,7 +76,7 @@ def reject_synonyms(data: Mapping[str, object], known: Collection[str]) -> None:
     """Raise SpecError if a known field is missing but a synonym is given, such as `until` for `to`. Use this for
     requests in which falling back to the field's default would do harm."""
     names = {_normalize(name): name for name in known if name not in data}
-    errors: list[tuple[str, str]] = []
+    errors: list[FieldProblem] = []
     for key in data:
         synonyms = () if key in known else _NORMALIZED_SYNONYMS.get(_normalize(key), ())
         errors += [(key, f"unknown field; did you mean {names[name]}?") for name in synonyms if name in names]
@@ -126,40 +100,41 @@ def _normalize(name: str) -> str:
     return re.sub(r"[\W_]+", "", name[:_MAX_FIELD_NAME_CHARS]).lower()
 
 
-_NORMALIZED_SYNONYMS: Final = {_normalize(name): tuple(map(_normalize, fields)) for name, fields in _SYNONYMS.items()}
+_NORMALIZED_SYNONYMS: Final = {
+    _normalize(name): [_normalize(field) for field, synonyms in _SYNONYMS.items() if name in synonyms]
+    for name in chain(*_SYNONYMS.values())
+}
 
 
-def _check_object(
-    record: type[Document], data: dict[Any, Any], path: str, top_level: Collection[str]
-) -> Iterator[tuple[str, str]]:
+def _check_object(record: type[Document], data: _Object, path: str, outer: Collection[str]) -> Iterator[FieldProblem]:
     names, records = _inspect_record(record)
     if not data.keys() <= names:
         inner: list[str] = []
-        for name in _single_record_fields(record):
-            inner += [f"{name}.{field}" for field in sorted(_inspect_record(records[name])[0])]
         if record is Job:
-            inner = [
-                f"executor_config.{option}" for option in _executor_options(_find_executor(data.get("executor")))
-            ] + inner
-        yield from _check_keys(data, names, path, inner, top_level)
+            inner = [f"executor_config.{option}" for option in _executor_options(_find_executor(data.get("executor")))]
+        for field in writable_fields(record):
+            name = field.encode_name
+            if name in records and not _is_list(field.type):
+                inner += [f"{name}.{nested}" for nested in sorted(_inspect_record(records[name])[0])]
+        yield from _check_keys(data, names, path, inner, outer)
     for name, nested_type in records.items():
         if name not in data:
             continue
         value = nested_type.expand_shorthand(data[name])
         if isinstance(value, dict):
-            yield from _check_object(nested_type, cast("dict[Any, Any]", value), f"{path}{name}.", top_level or names)
+            yield from _check_object(nested_type, cast("_Object", value), f"{path}{name}.", outer or names)
         elif isinstance(value, list):
             for index, item in enumerate(cast("list[object]", value)):
                 if isinstance(item, dict):
-                    item_path = f"{path}{name}.{index}."
-                    yield from _check_object(nested_type, cast("dict[Any, Any]", item), item_path, top_level or names)
+                    yield from _check_object(
+                        nested_type, cast("_Object", item), f"{path}{name}.{index}.", outer or names
+                    )
     if record is Job:
         yield from _check_options(data, names)
 
 
-def _check_options(job: dict[Any, Any], top_level: Collection[str]) -> Iterator[tuple[str, str]]:
-    """Yield a problem for each option that the job's executor or processor does not read. The options of an unknown
-    executor can't be checked."""
+def _check_options(job: _Object, top_level: Collection[str]) -> Iterator[FieldProblem]:
+    """Yield a problem for each option that the job's executor or processor does not read, if that is known."""
     executor = job.get("executor")
     config = job.get("executor_config")
     configs = job.get("processors")
@@ -168,20 +143,20 @@ def _check_options(job: dict[Any, Any], top_level: Collection[str]) -> Iterator[
         known = _executor_options(description)
         yield from _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors)
     if isinstance(configs, dict):
-        for name, options in cast("dict[Any, Any]", configs).items():
+        for name, options in cast("_Object", configs).items():
             if isinstance(options, dict) and name in processors.BUILT_IN_PROCESSORS:
                 known = _processor_options(name)
-                yield from _check_keys(cast("dict[Any, Any]", options), known, f"processors.{name}.", (), ())
+                yield from _check_keys(cast("_Object", options), known, f"processors.{name}.", (), ())
 
 
 def _check_keys(
-    data: dict[Any, Any],
+    data: _Object,
     known: Collection[str],
     path: str,
     inner: Collection[str],
     top_level: Collection[str],
     hint: Callable[[str], str] = lambda _: "",
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[FieldProblem]:
     """Yield a problem for each unknown key. A key may just be indented wrongly, so it is also compared with the paths
     of nested fields (`inner`) and with the `top_level` fields. `hint` explains a key that resembles no field."""
     for key in data:
@@ -194,7 +169,8 @@ def _check_keys(
             fix = f"; write {field_name} with the opposite value"
         else:
             field_name = suggest_field(name, [*sorted(known), *inner])
-            synonym = next((other for other in _SYNONYMS.get(name, ()) if other in known and other != field_name), "")
+            meanings = (other for other, synonyms in _SYNONYMS.items() if name in synonyms)
+            synonym = next((other for other in meanings if other in known and other != field_name), "")
             suggestion = f"{synonym} or {field_name}" if synonym and field_name.endswith(f".{name}") else field_name
             fix = f"; did you mean {suggestion}?" if field_name else hint(name)
         yield f"{path}{name[:_MAX_FIELD_NAME_CHARS]}", f"unknown field{fix}"
@@ -206,13 +182,6 @@ def _inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, t
     fields = writable_fields(record)
     nested_type = {field.encode_name: inner for field in fields if (inner := _find_record_type(field.type)) is not None}
     return frozenset(field.encode_name for field in fields), nested_type
-
-
-@functools.cache
-def _single_record_fields(record: type[Document]) -> tuple[str, ...]:
-    """Return the names of the fields that contain one record, not a list of them."""
-    fields = {field.encode_name: field.type for field in writable_fields(record)}
-    return tuple(name for name in _inspect_record(record)[1] if not _is_list(fields[name]))
 
 
 def _is_list(annotation: Any) -> bool:
@@ -229,14 +198,10 @@ def _find_record_type(annotation: Any) -> type[Document] | None:
 
 
 class _RecordingOptions(dict[str, str]):
-    """An empty dictionary that records which keys are requested, to find out which options a processor reads."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.names: set[str] = set()
+    """A dictionary that collects the keys that are requested, to find out which options a processor reads."""
 
     def get(self, key: str, default: Any = None, /) -> Any:
-        self.names.add(key)
+        self[key] = ""
         return default
 
 
@@ -253,11 +218,7 @@ def _find_executor(executor: object) -> PluginDescription | None:
 
 def _hint_other_executors(option: str) -> str:
     """Return the end of a message that names the executors which do have this option."""
-    owners = [
-        name
-        for name, executor in sorted(executors.known_executors().items())
-        if option in {each.name for each in executor.options}
-    ]
+    owners = sorted(name for name, executor in executors.known_executors().items() if option in option_types(executor))
     return f"; it is an option of {' and '.join(owners)}" if owners else ""
 
 
@@ -265,4 +226,4 @@ def _hint_other_executors(option: str) -> str:
 def _processor_options(processor: str) -> frozenset[str]:
     options = _RecordingOptions()
     processors.BUILT_IN_PROCESSORS[processor](OptionReader("", options))
-    return frozenset(options.names)
+    return frozenset(options)

@@ -52,7 +52,6 @@ class PerformanceValue(NamedTuple):
 
 
 def is_check(config: Mapping[str, str]) -> bool:
-    """Return whether a job with this `executor_config` is a check."""
     return config.get("exit_codes") == NAGIOS
 
 
@@ -64,7 +63,6 @@ def check_status(exit_code: int | None, *, exited_by_itself: bool) -> CheckStatu
 
 
 def worst_status(statuses: Iterable[CheckStatus]) -> CheckStatus:
-    """Return the worst of the statuses, or `NONE` if there are none."""
     return max(statuses, key=_SEVERITY_ORDER.index, default=CheckStatus.NONE)
 
 
@@ -79,8 +77,9 @@ def parse_performance_data(output: bytes) -> list[PerformanceValue]:
 
 
 def _parse_items(text: str) -> Iterator[PerformanceValue]:
+    first_line, _, below = text.partition("\n")
+    data = f"{first_line.partition('|')[2]} {below.partition('|')[2]}"
     position = 0
-    data = _performance_section(text)
     while position < len(data):
         if match := _ITEM_PATTERN.match(data, position):
             position = match.end()
@@ -92,9 +91,3 @@ def _parse_items(text: str) -> Iterator[PerformanceValue]:
             rest = data[position:].lstrip()
             word = rest.split(None, 1)[0] if rest else ""
             position = len(data) - len(rest) + len(word)
-
-
-def _performance_section(text: str) -> str:
-    """Return what follows the `|` of the first line, and the next `|` in the lines below."""
-    first, _, below = text.partition("\n")
-    return f"{first.partition('|')[2]} {below.partition('|')[2]}"

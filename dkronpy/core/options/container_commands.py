@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import re
 import shlex
-from typing import TYPE_CHECKING, Final
+from collections.abc import Mapping
+from typing import Final
 
 import msgspec
 
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.shell import SHELL_FIX, find_shell_syntax, shell_syntax_warning
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _COMMAND_OPTIONS: Final = {"docker": "command", "kubernetes": "command", "ecs": "overrides"}
 """The option that has the command, by executor."""
@@ -49,8 +47,7 @@ def command_warnings(executor: str, config: Mapping[str, str]) -> list[tuple[str
 
 
 def _find_syntax(text: str) -> tuple[str, ...]:
-    """Return the shell syntax in a command. The arguments in a list are plain text, unless they are only an
-    operator."""
+    """Return the shell syntax in a command. An argument in a list is plain text, unless it is just an operator."""
     if words := _parse_json_list(text):
         arguments = (word if _OPERATOR_PATTERN.fullmatch(word) else "x" for word in words[1:])
         return find_shell_syntax(" ".join([words[0], *arguments]))

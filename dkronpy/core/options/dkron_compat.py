@@ -1,7 +1,6 @@
 """Amends the options of executors and processors that work in Dkron, although they are invalid here.
 
-Each option gets the valid value that has the same effect. Options with which every run fails in Dkron stay
-unchanged."""
+Each option gets the valid value with the same effect. Options that fail every run in Dkron stay unchanged."""
 
 from __future__ import annotations
 
@@ -69,20 +68,13 @@ def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
     return True
 
 
-def _is_boolean(text: str) -> bool:
-    return isinstance(as_bool(text), bool) or bool(find_secret_names(text))
+def _boolean_rule(fallback: str | None, effect: str) -> _Rule:
+    amendment = Amendment(fallback, f"is neither true nor false, so {effect}: write true or false")
+    return lambda text: None if isinstance(as_bool(text), bool) or find_secret_names(text) else amendment
 
 
-def _else_false(text: str) -> Amendment | None:
-    if _is_boolean(text):
-        return None
-    return Amendment(None, "is neither true nor false, so it is ignored: write true or false")
-
-
-def _else_true(text: str) -> Amendment | None:
-    if _is_boolean(text):
-        return None
-    return Amendment("true", "is neither true nor false, so it counts as true: write true or false")
+_else_false: Final = _boolean_rule(None, "it is ignored")
+_else_true: Final = _boolean_rule("true", "it counts as true")
 
 
 def _amend_env(text: str) -> Amendment | None:
@@ -143,11 +135,7 @@ _RULES: Final[Mapping[str, Mapping[str, _Rule]]] = {
         "debug": _else_true,
         "tlsNoVerifyPeer": _else_false,
     },
-    "kafka": {
-        "debug": _else_true,
-        "tlsEnable": _else_false,
-        "tlsInsecureSkipVerify": _else_false,
-    },
+    "kafka": {"debug": _else_true, "tlsEnable": _else_false, "tlsInsecureSkipVerify": _else_false},
     "nats": {"debug": _else_true},
     "rabbitmq": {
         "queue.create": _else_true,

@@ -6,14 +6,14 @@ runs in a process of its own, and is known here only by its description."""
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from typing import Final
 
 import msgspec
 
 from dkronpy.core.options.http import HTTP_DESCRIPTION, HttpConfig, parse_http
-from dkronpy.core.options.options import ExecutorConfigError, OptionReader, PluginDescription, parse_boolean
+from dkronpy.core.options.options import ExecutorConfigError, OptionReader, PluginDescription, Problems, parse_boolean
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
@@ -22,9 +22,6 @@ EXTERNAL_EXECUTOR: Final = "external"
 _BUILT_IN_DESCRIPTIONS: Final = {HTTP_DESCRIPTION.name: HTTP_DESCRIPTION, SHELL_DESCRIPTION.name: SHELL_DESCRIPTION}
 BUILT_IN_EXECUTORS: Final = frozenset(_BUILT_IN_DESCRIPTIONS)
 """The executors that every node has."""
-
-Problems = Sequence[tuple[str, str]]
-"""Problems as (field path such as `executor_config.timeout`, message that names the fix)."""
 
 
 class HostedConfig(msgspec.Struct, frozen=True, gc=False):
@@ -37,7 +34,6 @@ class HostedConfig(msgspec.Struct, frozen=True, gc=False):
 
 
 ConfigCheck = Callable[[Mapping[str, str]], Problems]
-"""Returns the problems in a config."""
 
 _installed: Final[dict[str, tuple[PluginDescription, ConfigCheck | None]]] = {}
 _shared: Final[dict[str, PluginDescription]] = {}
@@ -59,13 +55,11 @@ def register_from_cluster(name: str, description: PluginDescription | None) -> N
 
 
 def known_executors() -> Mapping[str, PluginDescription]:
-    """Return the executors that jobs can have."""
     installed = {name: description for name, (description, _) in _installed.copy().items()}
     return {**_BUILT_IN_DESCRIPTIONS, **installed, **_shared}
 
 
 def find_executor(executor: str) -> PluginDescription | None:
-    """Return the executor of this name, or None if it is not known."""
     return _shared.get(executor) or _BUILT_IN_DESCRIPTIONS.get(executor) or _installed.get(executor, (None,))[0]
 
 
@@ -95,9 +89,8 @@ def _check_built_in(executor: str, config: tuple[tuple[str, str], ...]) -> Probl
 
 def config_warnings(executor: str, config: Mapping[str, str]) -> Problems:
     """Return the problems in a config as warnings, for a job that is stored in spite of them."""
-    return [
-        (field, f"{problem}; until then, every run fails") for field, problem in check_executor_config(executor, config)
-    ]
+    problems = check_executor_config(executor, config)
+    return [(field, f"{problem}; until then, every run fails") for field, problem in problems]
 
 
 def _unknown_executor_message(executor: str) -> str:
@@ -121,8 +114,7 @@ def parse_executor_config(executor: str, config: Mapping[str, str]) -> ShellConf
         raise ExecutorConfigError([("executor", problem)])
     reader = OptionReader("executor_config", config)
     parsed = HostedConfig(**reader.read_given(_HOSTED_OPTIONS))
-    if reader.problems:
-        raise ExecutorConfigError(reader.problems)
+    reader.raise_problems()
     return parsed
 
 

@@ -30,12 +30,10 @@ _MAX_PATH_CHARS: Final = 255
 
 
 def hidden_executor_options(executor: str, config: Mapping[str, str]) -> list[str]:
-    """Return the names of the options in an `executor_config` whose values are hidden."""
     return [] if executor in executors.BUILT_IN_EXECUTORS else _find_hidden(executors.find_executor(executor), config)
 
 
 def hidden_processor_options(processor: str, options: Mapping[str, str]) -> list[str]:
-    """Return the names of a processor's options whose values are hidden."""
     return [] if processor in BUILT_IN_PROCESSORS else _find_hidden(PROCESSORS.known.get(processor), options)
 
 
@@ -63,7 +61,7 @@ def _is_key_path(type: OptionType, text: str) -> bool:
 
 
 class JobOptions(Protocol):
-    """The part of a job that has options."""
+    """The part of a job that has options. `Job` itself is not available here, because it imports this module."""
 
     @property
     def executor(self) -> str: ...
@@ -89,10 +87,8 @@ def mask_hidden_options(job: JobOptions, before: JobOptions) -> dict[str, Any]:
 
 
 def _mask(options: Mapping[str, str], names: list[str], old: Mapping[str, str]) -> dict[str, str]:
-    return {
-        **options,
-        **{name: HIDDEN_MARKER if old.get(name, options[name]) == options[name] else CHANGED_MARKER for name in names},
-    }
+    changed = {name for name in names if name in old and old[name] != options[name]}
+    return {**options, **{name: CHANGED_MARKER if name in changed else HIDDEN_MARKER for name in names}}
 
 
 # ---- Writing a job back.

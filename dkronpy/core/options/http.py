@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 import warnings
+from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from dkronpy.core.options.options import (
-    ExecutorConfigError,
     OptionReader,
     OptionType,
     PluginDescription,
@@ -23,14 +23,9 @@ from dkronpy.core.values.environment import is_url_with_secrets, without_placeho
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 _MAX_PATTERN_CHARS: Final = 10_000
 _TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 5.6.2
-_CERTIFICATE_PATTERN: Final = re.compile(
-    r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII
-)
+_CERTIFICATE_PATTERN: Final = re.compile(r"(?a)-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
 
 class HttpConfig(msgspec.Struct, frozen=True, gc=False):
@@ -84,8 +79,7 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
         reader.add_problem("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
     if parsed.authorities and parsed.authorities_pem:
         reader.add_problem("tlsRootCAs", "is set, and so is tlsRootCAsFile: write only one of them")
-    if reader.problems:
-        raise ExecutorConfigError(reader.problems)
+    reader.raise_problems()
     return parsed
 
 

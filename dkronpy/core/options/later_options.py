@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.values.environment import is_url_with_secrets
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def find_newer_option(executor: str, config: Mapping[str, str]) -> str:

@@ -14,7 +14,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR, find_executor, known_executors
-from dkronpy.core.options.options import OptionType, PluginDescription, parse_boolean
+from dkronpy.core.options.options import FieldProblem, OptionType, PluginDescription, parse_boolean
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.values.environment import as_placeholder, format_environment, normalize_placeholders
 from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_type
@@ -36,11 +36,8 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
     config = job.get("executor_config")
     processors = job.get("processors")
     executor = job.get("executor")
-    if (
-        isinstance(executor, str)
-        and find_executor(executor) is None
-        and as_choice(executor) in (*known_executors(), EXTERNAL_EXECUTOR)
-    ):
+    is_unknown = isinstance(executor, str) and find_executor(executor) is None
+    if is_unknown and as_choice(executor) in (*known_executors(), EXTERNAL_EXECUTOR):
         job = {**job, "executor": as_choice(executor)}
     if isinstance(config, dict) and config:
         converters = _converters_for(find_executor(str(job.get("executor"))) or SHELL_DESCRIPTION)
@@ -48,21 +45,18 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
         job = job if options is config else {**job, "executor_config": options}
     if isinstance(processors, dict) and processors:
         converted = {
-            name: _convert_options(cast("dict[str, Any]", options), _PROCESSOR_CONVERTERS, f"processors.{name}", errors)
-            if isinstance(options, dict)
-            else options
+            name: _convert_options(options, _PROCESSOR_CONVERTERS, f"processors.{name}", errors)
             for name, options in cast("dict[str, object]", processors).items()
         }
         job = {**job, "processors": converted}
     return job, errors
 
 
-def _convert_options(
-    options: dict[str, Any], converters: _Converters, path: str, errors: list[tuple[str, str]]
-) -> dict[str, Any]:
-    # The options are only copied if one of them changes.
-    result = options
-    for name, value in options.items():
+def _convert_options(options: object, converters: _Converters, path: str, errors: list[FieldProblem]) -> object:
+    if not isinstance(options, dict):
+        return options
+    result = given = cast("dict[str, Any]", options)  # They are only copied if one of them changes.
+    for name, value in given.items():
         if (convert := converters.get(name)) is None or value is None:
             continue
         try:
@@ -114,9 +108,8 @@ def _convert_command(value: Any) -> Any:
         return value
     words = [as_text(word) for word in cast("list[object]", value)]
     if words and isinstance(words[0], str) and words[0][:1] != "/" and len(words[0].split()) > 1:
-        raise ValueError(
-            f"{words[0][:80]!r} is not a program: write each word as an item, or several commands as lines of a text"
-        )
+        fix = "write each word as an item, or several commands as lines of a text"
+        raise ValueError(f"{words[0][:80]!r} is not a program: {fix}")
     return shlex.join(words) if all(isinstance(word, str) for word in words) else value
 
 
@@ -145,9 +138,8 @@ def _convert_headers(value: Any) -> Any:
     if isinstance(value, dict):
         headers = {name: as_text(as_placeholder(text)) for name, text in cast("dict[str, object]", value).items()}
         if wrong := next((name for name, text in headers.items() if not isinstance(text, str)), None):
-            raise ValueError(
-                f'{wrong[:80]} must be a string, not {describe_type(headers[wrong])}: write "" for an empty one'
-            )
+            kind = describe_type(headers[wrong])
+            raise ValueError(f'{wrong[:80]} must be a string, not {kind}: write "" for an empty one')
         value = [f"{name}: {text}" for name, text in headers.items()]
     return msgspec.json.encode(value).decode() if isinstance(value, list) else value
 
@@ -185,11 +177,9 @@ _SPECIAL_CONVERTERS: Final[Mapping[str, _Converters]] = {
 
 @functools.lru_cache(100)
 def _converters_for(executor: PluginDescription) -> _Converters:
-    by_type = (
-        _TYPE_CONVERTERS
-        if executor.name in BUILT_IN_EXECUTORS
-        else {**_TYPE_CONVERTERS, OptionType.TEXT: _convert_text}
-    )
+    by_type = dict(_TYPE_CONVERTERS)
+    if executor.name not in BUILT_IN_EXECUTORS:
+        by_type[OptionType.TEXT] = _convert_text
     converters = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
     return {**converters, **_SPECIAL_CONVERTERS.get(executor.name, {})}
 

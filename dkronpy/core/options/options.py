@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import functools
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -16,15 +16,18 @@ from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 
 # ---- Reads the text options of executors and processors.
 
+FieldProblem: TypeAlias = tuple[str, str]
+"""A field's path, such as `executor_config.timeout`, and a message that names the fix."""
+Problems: TypeAlias = Sequence[FieldProblem]
 _T = TypeVar("_T")
 GO_TRUE_WORDS: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
 _GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 
 
 class ExecutorConfigError(ValueError):
-    """Raised for an invalid `executor_config`. `problems` holds (field path, message that names the fix) pairs."""
+    """Raised for an invalid `executor_config`."""
 
-    def __init__(self, problems: list[tuple[str, str]]) -> None:
+    def __init__(self, problems: list[FieldProblem]) -> None:
         super().__init__("; ".join(f"{field}: {message}" for field, message in problems))
         self.problems = problems
 
@@ -36,7 +39,7 @@ class OptionReader:
         self._path = path
         self._options = options
         self._read_names: list[str] = []
-        self.problems: list[tuple[str, str]] = []
+        self.problems: list[FieldProblem] = []
 
     def read(self, name: str, parse: Callable[[str], _T], default: _T) -> _T:
         """Return the value of an option, or `default` if it is missing, empty or invalid."""
@@ -72,6 +75,10 @@ class OptionReader:
             if name not in self._read_names:
                 choices = ", ".join(sorted(set(self._read_names)))
                 self.add_problem(name[:80], f"is unknown: remove it, or write one of {choices}")
+
+    def raise_problems(self) -> None:
+        if self.problems:
+            raise ExecutorConfigError(self.problems)
 
     def add_problem(self, name: str, message: str) -> None:
         self.problems.append((f"{self._path}.{name}", message))
@@ -149,6 +156,11 @@ class PluginOption(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     default: str = ""
     choices: tuple[str, ...] = ()
 
+    def parse(self, text: str) -> Any:
+        if self.choices and text not in self.choices:
+            raise ValueError(f"{text[:80]!r} is unknown: write {' or '.join(self.choices)}")
+        return text if self.choices else _PARSERS_BY_TYPE[self.type](text)
+
 
 class PluginDescription(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cache_hash=True):
     """The name and options of an executor, a notifier or a processor."""
@@ -159,46 +171,28 @@ class PluginDescription(msgspec.Struct, frozen=True, gc=False, omit_defaults=Tru
     package: str = ""
     """The package that it belongs to, with its version; empty if it comes with dkronpy."""
 
-    def parse_options(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
-        """Return the values of the options that are given and valid, and the problems as (field below `path`, message
-        that names the fix). Ignores unknown options."""
+    def parse_options(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[FieldProblem]]:
+        """Return the values of the valid options, and the problems of fields below `path`. Ignore unknown options."""
         reader = OptionReader(path, config)
         values: dict[str, Any] = {}
         for option in self.options:
             if option.required:
                 reader.require(option.name, option.description[:1].lower() + option.description[1:] or "write it")
-            if config.get(option.name) and (value := reader.read(option.name, _parser_for(option), None)) is not None:
+            if config.get(option.name) and (value := reader.read(option.name, option.parse, None)) is not None:
                 values[option.name] = value
         return values, reader.problems
 
 
 @functools.lru_cache(200)
 def option_types(description: PluginDescription) -> Mapping[str, OptionType]:
-    """Return the type of each option by its name."""
     return {option.name: option.type for option in description.options}
 
 
-def _parser_for(option: PluginOption) -> Callable[[str], Any]:
-    def choice(text: str) -> str:
-        if text not in option.choices:
-            raise ValueError(f"{text[:80]!r} is unknown: write {' or '.join(option.choices)}")
-        return text
-
-    return choice if option.choices else _PARSERS_BY_TYPE[option.type]
-
-
-def _parse_integer(text: str) -> int:
+def _parse_number(convert: Callable[[str], float], expected: str, text: str) -> float:
     try:
-        return int(text)
+        return convert(text)
     except ValueError:
-        raise ValueError(f"{text[:80]!r} is not a whole number: write one such as 3") from None
-
-
-def _parse_number(text: str) -> float:
-    try:
-        return float(text)
-    except ValueError:
-        raise ValueError(f"{text[:80]!r} is not a number: write one such as 0.5") from None
+        raise ValueError(f"{text[:80]!r} is not {expected}") from None
 
 
 def _parse_list(text: str) -> tuple[str, ...]:
@@ -224,8 +218,8 @@ _PARSERS_BY_TYPE: Final[Mapping[OptionType, Callable[[str], Any]]] = {
     OptionType.TEXT: reject_nul,
     OptionType.SECRET: reject_nul,
     OptionType.KEY: reject_nul,
-    OptionType.INTEGER: _parse_integer,
-    OptionType.NUMBER: _parse_number,
+    OptionType.INTEGER: functools.partial(_parse_number, int, "a whole number: write one such as 3"),
+    OptionType.NUMBER: functools.partial(_parse_number, float, "a number: write one such as 0.5"),
     OptionType.BOOLEAN: parse_boolean,
     OptionType.DURATION: lambda text: parse_duration(text) / SECOND,
     OptionType.SIZE: parse_bytes,

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypeAlias
+from collections.abc import Callable, Mapping
+from typing import Final
 
 import msgspec
 
 from dkronpy.core.options.options import OptionReader, PluginDescription, parse_boolean, reject_nul, validate_http_url
+from dkronpy.core.options.options import Problems as Problems  # MOVED
 from dkronpy.core.values.units import SECOND, parse_duration
 
 # ---- The notifiers and processors that installed packages provide.
-
-Problems: TypeAlias = Sequence[tuple[str, str]]
-"""Problems as (field path, message that names the fix)."""
 
 
 class PluginRegistry:
@@ -82,8 +80,7 @@ class ElasticsearchProcessorConfig(msgspec.Struct, frozen=True, gc=False):
 
     forward: bool
     config: str
-    """The name of an entry in the server's file `dkron-processor-elasticsearch.yml`, which replaces `urls` and
-    `index`."""
+    """An entry of the server's file `dkron-processor-elasticsearch.yml`, which replaces `urls` and `index`."""
     urls: tuple[str, ...]
     """The nodes of one cluster."""
     index: str
@@ -117,27 +114,18 @@ class PluginProcessorConfig(msgspec.Struct, frozen=True, gc=False):
     timeout_seconds: float
 
 
-ProcessorConfig = (
-    LogProcessorConfig
-    | FilesProcessorConfig
-    | SyslogProcessorConfig
-    | FluentProcessorConfig
-    | ElasticsearchProcessorConfig
-    | EmailProcessorConfig
-    | SlackProcessorConfig
-    | PluginProcessorConfig
-)
+_LogTarget = LogProcessorConfig | FilesProcessorConfig | SyslogProcessorConfig | FluentProcessorConfig
+_MessageTarget = EmailProcessorConfig | SlackProcessorConfig
+ProcessorConfig = _LogTarget | ElasticsearchProcessorConfig | _MessageTarget | PluginProcessorConfig
 
 
 def parse_processor(name: str, options: Mapping[str, str]) -> tuple[ProcessorConfig | None, list[tuple[str, str]]]:
-    """Return a processor and the problems in its options, as (field path such as `processors.log.forward`, message that
-    names the fix). Unknown options are a problem, but don't matter otherwise. With any other problem, the processor is
-    None."""
+    """Return a processor and the problems in its options. It is None if any problem is more than an unknown option."""
     if not is_known(name):
         known = ", ".join((*BUILT_IN_PROCESSORS, *sorted(PROCESSORS.known)))
         problem = f"is unknown on this server: write one of {known}, or install its package on every server"
         return None, [(f"processors.{name[:80]}", problem)]
-    given = {key: text for key, text in options.items() if key != _IGNORED_OPTION}
+    given = {key: text for key, text in options.items() if key != "reporting_node"}  # Dkron itself adds this.
     reader = OptionReader(f"processors.{name}", given)
     processor = BUILT_IN_PROCESSORS[name](reader) if name in BUILT_IN_PROCESSORS else _read_plugin(reader, name, given)
     usable = not reader.problems
@@ -151,12 +139,7 @@ def is_known(name: str) -> bool:
 
 
 def check_processors(processors: Mapping[str, Mapping[str, str]]) -> list[tuple[str, str]]:
-    """Return the problems in a job's processors, see `parse_processor`."""
     return [problem for name, options in processors.items() for problem in parse_processor(name, options)[1]]
-
-
-_IGNORED_OPTION: Final = "reporting_node"
-"""An option that Dkron itself adds to each processor."""
 
 
 def _read_elasticsearch(reader: OptionReader) -> ProcessorConfig:

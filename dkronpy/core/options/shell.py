@@ -9,13 +9,13 @@ import base64
 import functools
 import re
 import shlex
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 
 from dkronpy.core.options.checks import NAGIOS
 from dkronpy.core.options.options import (
-    ExecutorConfigError,
     OptionReader,
     OptionType,
     PluginDescription,
@@ -26,9 +26,6 @@ from dkronpy.core.options.options import (
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
 # ---- Finds shell syntax in commands that run without a shell.
 
 SHELL_ARGV: Final = ("/bin/sh", "-c")
@@ -38,9 +35,7 @@ _SPECIAL_CHAR_PATTERN: Final = re.compile(r"[|&;<>$`*~#\n]")
 _QUOTED_PATTERN: Final = re.compile(r"""\\(?:.|$)|'[^']*'|"(?:[^"\\]|\\.)*\"""", re.DOTALL)
 _NOT_EXPANDED_PATTERN: Final = re.compile(r"\\.|[^$`{(\w]", re.DOTALL)
 """The characters within double quotes that can't be part of an expansion."""
-_INTERPRETER_PATTERN: Final = re.compile(
-    r"(?:\S*/)?(?:(?:ba|da|z|k|a|fi|s|r)?sh|su|runuser|\w*awk|perl|php|sed|jq)", re.ASCII
-)
+_EXPANDER_PATTERN: Final = re.compile(r"(?a)(?:\S*/)?(?:(?:ba|da|z|k|a|fi|s|r)?sh|su|runuser|\w*awk|perl|php|sed|jq)")
 """Programs that interpret `$` themselves."""
 _GLOB_FLAG_PATTERN: Final = re.compile(r"-i?(?:name|path)|--(?:exclude|include)")
 _SYNTAX_PATTERN: Final = re.compile(
@@ -57,8 +52,7 @@ _LOOKALIKE_PATTERN: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—
 
 
 def find_lookalike_char(command: str) -> str:
-    """Return the first character in a command that only looks like a quote, a hyphen or a blank; "" if there is none.
-    Quoted text is ignored."""
+    """Return the first unquoted character that only looks like a quote, a hyphen or a blank, or else ""."""
     match = None if command.isascii() else _LOOKALIKE_PATTERN.search(_QUOTED_PATTERN.sub("x", command))
     return match[0] if match else ""
 
@@ -70,7 +64,7 @@ def find_shell_syntax(command: str) -> tuple[str, ...]:
     if not _SPECIAL_CHAR_PATTERN.search(command):
         return ()
     words = _QUOTED_PATTERN.sub("x", command).split()
-    expanding = not any(map(_INTERPRETER_PATTERN.fullmatch, words))
+    expanding = not any(map(_EXPANDER_PATTERN.fullmatch, words))
     masked = _QUOTED_PATTERN.sub(lambda quoted: _mask_quoted(quoted[0], expanding=expanding), command)
     syntax: dict[str, None] = {}
     previous_word = ""
@@ -109,7 +103,7 @@ def _is_literal(syntax: str, word: str, previous_word: str) -> bool:
 
 # ---- The config of the executor `shell`, which runs a command.
 
-_MAX_ARGUMENT_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
+_MAX_ARG_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
 _WORD_PATTERN: Final = re.compile(r"[^ \t\r\n]+")  # separated by what shlex treats as white space
 _QUOTING_PATTERN: Final = re.compile(r"""['"\\]""")
 _ACCOUNT_PATTERN: Final = re.compile(r"[^\s:\0]+")
@@ -154,21 +148,20 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     user, group = reader.read("su", _parse_account, ("", ""))
     argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
     parsed = ShellConfig(argv, user, group, **reader.read_given(_SHELL_OPTIONS))
-    reader.read("exit_codes", _validate_exit_codes, "")
+    if (exit_codes := reader.read("exit_codes", str, NAGIOS)) != NAGIOS:
+        fix = f"write {NAGIOS}, or leave it empty: 0 is a success, anything else a failure"
+        reader.add_problem("exit_codes", f"{exit_codes[:80]!r} is not known: {fix}")
     if parsed.jenkins_env and not parsed.run_dir:
         reader.add_problem("jenkins_env", "needs run_dir, which is its WORKSPACE: set run_dir to true")
     if parsed.output_file and not parsed.run_dir:
         reader.add_problem("output_file", "needs run_dir, where the file is: set run_dir to true")
-    if reader.problems:
-        raise ExecutorConfigError(reader.problems)
+    reader.raise_problems()
     return parsed
 
 
 def _validate_argument(text: str) -> str:
-    if len(reject_nul(text).encode(errors="surrogatepass")) > _MAX_ARGUMENT_BYTES:
-        raise ValueError(
-            f"is longer than {_MAX_ARGUMENT_BYTES} bytes, the most that Linux accepts: put it into a script"
-        )
+    if len(reject_nul(text).encode(errors="surrogatepass")) > _MAX_ARG_BYTES:
+        raise ValueError(f"is longer than {_MAX_ARG_BYTES} bytes, the most that Linux accepts: put it into a script")
     return text
 
 
@@ -186,14 +179,6 @@ def _split_command(text: str) -> tuple[str, ...]:
         raise ValueError(f"can't be split into words ({error}): close the quote or set shell to true") from None
 
 
-def _validate_exit_codes(text: str) -> str:
-    if text != NAGIOS:
-        raise ValueError(
-            f"{text[:80]!r} is not known: write {NAGIOS}, or leave it empty: 0 is a success, anything else a failure"
-        )
-    return text
-
-
 def _parse_account(text: str) -> tuple[str, str]:
     user, colon, group = text.partition(":")
     if not _ACCOUNT_PATTERN.fullmatch(user) or (colon and not _ACCOUNT_PATTERN.fullmatch(group)):
@@ -208,6 +193,7 @@ def _decode_base64(text: str) -> bytes:
         raise ValueError(f"is not base64 ({error}): write the input encoded by `base64`") from None
 
 
+_FLAGS: Final = ("clean_env", "run_dir", "output_file", "append_run", "jenkins_env", "kill_on_shutdown")
 _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "env": ("env", parse_environment),
     "cwd": ("cwd", reject_nul),
@@ -215,12 +201,7 @@ _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "timeout": ("timeout", parse_duration),
     "mem_limit": ("memory", parse_bytes),
     "kill_grace": ("grace", parse_duration),
-    "clean_env": ("clean_env", parse_boolean),
-    "run_dir": ("run_dir", parse_boolean),
-    "output_file": ("output_file", parse_boolean),
-    "append_run": ("append_run", parse_boolean),
-    "jenkins_env": ("jenkins_env", parse_boolean),
-    "kill_on_shutdown": ("kill_on_shutdown", parse_boolean),
+    **{flag: (flag, parse_boolean) for flag in _FLAGS},
 }
 """The options that stand for one field of `ShellConfig` each: the field, and the function that reads it."""
 

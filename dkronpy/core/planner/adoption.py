@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import islice, pairwise
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
@@ -39,10 +39,8 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             if not spans:
                 _adopt(scheduler, step, name, edits)
                 break
-            free_changes = step.max_changes - step.changes - 1
-            decisions, position = decide_span(
-                spans[0], now, scheduler.pause, scheduler.exclusions, min(free_changes, 20)
-            )
+            limit = min(step.max_changes - step.changes - 1, 20)
+            decisions, position = decide_span(spans[0], now, scheduler.pause, scheduler.exclusions, limit)
             for decision in decisions:
                 apply_decision(scheduler, step, decision, now)
                 if not step.has_room(3):  # A run on many nodes may fill the step.
@@ -50,16 +48,16 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
                     break
             state = scheduler.state(name)
             if edits:
-                state = msgspec.structs.replace(state, adopting=AdoptionProgress(edits[-1].since, position))
+                state = replace(state, adopting=AdoptionProgress(edits[-1].since, position))
             else:
-                state = msgspec.structs.replace(state, decided=position)
+                state = replace(state, decided=position)
             step.set_state(scheduler.states, name, state)
             if decisions and was_slow_to_count(spans[0], decisions[-1]):
                 return
         if not step.has_room(3):
             return
     if scheduler.cursor.sweeps and not scheduler.backlogs:
-        step.cursor = scheduler.cursor = msgspec.structs.replace(scheduler.cursor, sweeps=())
+        step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
 
 
 def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edit]) -> None:
@@ -72,9 +70,10 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     since = edits[-1].since
     newest = edits[-1].job
     scheduler.queue.changed = True
-    settled = scheduler.decided_fires(name, edits)
+    decided_fires = scheduler.decided_fires(name, edits)
+    settled = () if decided_fires is None else decided_fires.fires_after(since)
     if _parent_conditions(backlog.adopted) != _parent_conditions(newest):
-        state = msgspec.structs.replace(state, met=())
+        state = replace(state, met=())
     deletions = [edit.since for edit in edits if edit.job is None]
     if deletions:
         state = JobState(
@@ -91,13 +90,8 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
         if edit.restored is not None and (not deletions or edit.since > deletions[-1]):
             state = restore_counters(state, edit.restored)
     state = _apply_shadow_changes(state, [backlog.adopted, *(edit.job for edit in edits)])
-    state = msgspec.structs.replace(
-        state,
-        adopted=since,
-        adopting=None,
-        decided=max((sweep.to for sweep in scheduler.cursor.sweeps), default=0),
-        settled=() if settled is None else settled.fires_after(since),
-    )
+    decided = max((sweep.to for sweep in scheduler.cursor.sweeps), default=0)
+    state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled)
     state = scheduler.observer.on_adopted(state, name, newest)
     if newest is None:
         scheduler.forget(name)
@@ -121,11 +115,11 @@ def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) ->
         if old is None or new is None or old.shadow == new.shadow:
             continue
         if old.shadow:
-            state = msgspec.structs.replace(state, shadow_until=new.since)
+            state = replace(state, shadow_until=new.since)
         if state.figures.changes:
             # The history's copy of the statistics has the shadow flag, and is only rewritten if this number grows.
-            figures = msgspec.structs.replace(state.figures, changes=state.figures.changes + 1)
-            state = msgspec.structs.replace(state, figures=figures)
+            figures = replace(state.figures, changes=state.figures.changes + 1)
+            state = replace(state, figures=figures)
     return state
 
 
@@ -148,15 +142,14 @@ def purge_deleted_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
         if all(min(run.group, run.decided_at) > until for run in scheduler.runs.of_job(name)):
             step.purge.append((name, until))
             del scheduler.purging[name]
-    purged = scheduler.inbox.purged
-    while purged and step.has_room(1):
-        name = purged.popleft()
+    while scheduler.inbox.purged and step.has_room(1):
+        name = scheduler.inbox.purged.popleft()
         state = scheduler.states.get(name)
         if state is None or name in scheduler.purging:
             continue  # The job has been deleted again, and that purge will be reported too.
         scheduler.digest_positions.pop(name, None)
         if name in scheduler.jobs or name in scheduler.backlogs or name in scheduler.upcoming_edits:
-            step.set_state(scheduler.states, name, msgspec.structs.replace(state, purge=0, kept=False))
+            step.set_state(scheduler.states, name, replace(state, purge=0, kept=False))
         else:
             del scheduler.states[name]
             step.states[name] = None

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
@@ -71,8 +71,8 @@ class JobPast:
 def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:
     """Return the fires in (start, end] that a backfill runs, by the job's current definition. The job may be disabled.
 
-    Raises ScheduleError, or TooManyFires."""
-    job = msgspec.structs.replace(job, disabled=False)
+    Raises ScheduleError, or TooManyFiresError."""
+    job = replace(job, disabled=False)
     schedule = compile_schedule(job)
     fire_index = _FireIndex(past)
     selection = BackfillSelection()
@@ -98,7 +98,6 @@ class _FireIndex:
         self._past = past
         self._runs: dict[TimeNs, list[Run]] = defaultdict(list)
         self._skipped: set[TimeNs] = set()
-        """Fires that did not run."""
         self._skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
         """Ranges (first, last) of fires that did not run and share a record."""
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
@@ -113,11 +112,9 @@ class _FireIndex:
                     self._skipped_ranges.append((fire, executions[0].last))
             else:
                 self._runs[fire].append(run)
-        self._edit_times = [edit.since for edit in past.edits]
         self._schedules: dict[int, Schedule | None] = {}
 
     def omission_reason(self, job: Job, fire: TimeNs, policy: BackfillPolicy) -> BackfillOmission | None:
-        """Return why this fire is left out, or None if it isn't."""
         if not self._past.is_decided(fire):
             return BackfillOmission.UNDECIDED
         if self._past.exclusions.find(job, fire) is not None:
@@ -131,17 +128,14 @@ class _FireIndex:
             return BackfillOmission.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED
-        old_job = self._definition_at(fire)
+        index = bisect_left(self._past.edits, fire, key=lambda edit: edit.since)
+        old_job = self._past.edits[index - 1].job if index else None
         if old_job is not None and old_job.shadow:
             return BackfillOmission.SHADOW
         if fire in self._skipped or _is_in_ranges(fire, self._skipped_ranges):
             return None
         backfilled = _is_in_ranges(fire, self._past.backfilled)
         return BackfillOmission.FORGOTTEN if backfilled or self._had_fire(old_job, fire) else None
-
-    def _definition_at(self, fire: TimeNs) -> Job | None:
-        index = bisect_left(self._edit_times, fire) - 1
-        return self._past.edits[index].job if index >= 0 else None
 
     def _had_fire(self, job: Job | None, fire: TimeNs) -> bool:
         """Return whether the definition at that time had this fire. If so it was decided, even without a record."""
@@ -182,43 +176,29 @@ def start_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             continue
         state = scheduler.state(name)
         progress = old_progress = backfill_progress(backfill, state)
-        in_flight = _count_in_flight(scheduler, name)
+        in_flight = sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
         total = 0 if backfill.cancelled or job.shadow else len(backfill.fires)
-        while (
-            progress.started < total
-            and in_flight < backfill.parallel
-            and step.has_room(3)
-            and _can_start(scheduler, job)
-        ):
+        while progress.started < total and in_flight < backfill.parallel and _can_start(scheduler, step, job):
             fire = backfill.fires[progress.started]
-            decision = Decision(
-                job,
-                fire,
-                Trigger.BACKFILL,
-                group=scheduler.unused_run_id(name, now),
-                env=_schedule_env(job, fire),
-                origin=TriggerOrigin(backfill.by, backfill.since),
-            )
+            group = scheduler.unused_run_id(name, now)
+            origin = TriggerOrigin(backfill.by, backfill.since)
+            decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=_schedule_env(job, fire), origin=origin)
             apply_decision(scheduler, step, decision, now)
-            progress = msgspec.structs.replace(progress, started=progress.started + 1)
+            progress = replace(progress, started=progress.started + 1)
             in_flight += 1
         if progress.started >= total and not in_flight:
-            progress = msgspec.structs.replace(progress, ended=now)
+            progress = replace(progress, ended=now)
             del scheduler.backfills[name]
         if progress != old_progress:
-            step.set_state(scheduler.states, name, msgspec.structs.replace(scheduler.state(name), backfill=progress))
+            step.set_state(scheduler.states, name, replace(scheduler.state(name), backfill=progress))
 
 
 def is_backfill_in_flight(execution: Execution) -> bool:
     return execution.trigger is Trigger.BACKFILL and not execution.state.is_final
 
 
-def _count_in_flight(scheduler: SchedulerState, name: str) -> int:
-    return sum(any(map(is_backfill_in_flight, run.executions.values())) for run in scheduler.runs.of_job(name))
-
-
-def _can_start(scheduler: SchedulerState, job: Job) -> bool:
-    if scheduler.is_paused or find_blocker(scheduler, job, new=True) is not None:
+def _can_start(scheduler: SchedulerState, step: Step, job: Job) -> bool:
+    if not step.has_room(3) or scheduler.is_paused or find_blocker(scheduler, job, new=True) is not None:
         return False
     _, missing = find_nodes(scheduler, job)
     return missing is None or missing.reason is not Reason.NO_TARGET

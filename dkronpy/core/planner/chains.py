@@ -9,6 +9,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, OutageKind, Urgency
 
+_ProblemLookup = Callable[[str], OutageKind | None]
 JobLookup = Callable[[str], Job | None]
 
 
@@ -26,9 +27,7 @@ def blocking_problem(state: JobState | None, *, include_slow: bool = False) -> O
     return next((problem for problem in (outage.newest, outage.problem) if problem in blocking), None)
 
 
-def find_broken_ancestors(
-    job: Job, job_of: JobLookup, problem_of: Callable[[str], OutageKind | None]
-) -> frozenset[str]:
+def find_broken_ancestors(job: Job, job_of: JobLookup, problem_of: _ProblemLookup) -> frozenset[str]:
     """Return the broken ancestors that keep a job from running. A parent doesn't count if the job runs on its failure,
     or if another, working parent is enough."""
     cache: dict[str, frozenset[str]] = {}

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
-import msgspec
+from msgspec.structs import replace
 
-from dkronpy.core.model.job_state import JobState, JobStatus
+from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
-from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- How long a job's successful runs usually take.
@@ -24,8 +23,8 @@ def usual_duration(state: JobState) -> DurationNs | None:
     return sorted(durations)[DURATION_SAMPLE_SIZE // 2] if len(durations) == DURATION_SAMPLE_SIZE else None
 
 
-def append_duration(state: JobState, duration: DurationNs) -> tuple[DurationNs, ...]:
-    return (*_recent_durations(state), duration)[-DURATION_SAMPLE_SIZE:]
+def _append_durations(state: JobState, *durations: DurationNs) -> tuple[DurationNs, ...]:
+    return (*_recent_durations(state), *durations)[-DURATION_SAMPLE_SIZE:]
 
 
 def _recent_durations(state: JobState) -> tuple[DurationNs, ...]:
@@ -47,34 +46,25 @@ def count_execution(state: JobState, execution: Execution, digested: DigestPosit
     `digested` are dropped from the state, because the history holds them."""
     finished = execution.finished or 0
     if not execution.state.may_have_run:
-        return msgspec.structs.replace(
-            state,
-            missed_count=state.missed_count + execution.count,
-            last_missed=max(state.last_missed or 0, finished),
-        )
+        last_missed = max(state.last_missed or 0, finished)
+        return replace(state, missed_count=state.missed_count + execution.count, last_missed=last_missed)
     statistics = _add_to_statistics(state.figures, execution, digested)
+    started = execution.started
     summary = ExecutionSummary(
-        execution.id,
-        execution.fire,
-        execution.started,
-        finished,
-        execution.exit_code,
-        execution.usage,
-        execution.reported,
+        execution.id, execution.fire, started, finished, execution.exit_code, execution.usage, execution.reported
     )
     if execution.success:
-        started = execution.started
-        return msgspec.structs.replace(
+        return replace(
             state,
             success_count=state.success_count + 1,
             last_success=max(state.last_success or 0, finished),
             last_good=_later_of(state.last_good, summary),
             figures=statistics,
             longest=max(state.longest, finished - (started or finished)),
-            durations=state.durations if started is None else append_duration(state, max(finished - started, 0)),
+            durations=state.durations if started is None else _append_durations(state, max(finished - started, 0)),
             outputs=state.outputs + 1 if execution.output_size else 0,
         )
-    return msgspec.structs.replace(
+    return replace(
         state,
         error_count=state.error_count + 1,
         last_error=max(state.last_error or 0, finished),
@@ -86,7 +76,7 @@ def count_execution(state: JobState, execution: Execution, digested: DigestPosit
 def _add_to_statistics(statistics: RunStatistics, execution: Execution, digested: DigestPosition) -> RunStatistics:
     """Add an execution to the statistics, with its duration and latency if they are known."""
     state = execution.state
-    statistics = msgspec.structs.replace(
+    statistics = replace(
         statistics,
         changes=statistics.changes + 1,
         timed_out=statistics.timed_out + (state is State.TIMED_OUT),
@@ -98,9 +88,8 @@ def _add_to_statistics(statistics: RunStatistics, execution: Execution, digested
         return statistics
     duration = max(execution.finished - execution.started, 0)
     latency = max(execution.started - execution.fire, 0)
-    return statistics.with_observation(
-        duration, latency, digested=digested[1] if digested[0] == statistics.origin else 0
-    )
+    origin, number = digested
+    return statistics.with_observation(duration, latency, digested=number if origin == statistics.origin else 0)
 
 
 def _later_of(old: ExecutionSummary | None, new: ExecutionSummary) -> ExecutionSummary:
@@ -111,24 +100,21 @@ def add_counter_difference(state: JobState, new: JobState, old: JobState) -> Job
     """Return the job's state with the executions added that `new` counts and `old` does not."""
     successes = new.success_count - old.success_count
     durations = new.durations[-successes:] if successes > 0 else ()
-    state = msgspec.structs.replace(
-        state,
+    return replace(
+        _with_later_times(state, new),
         success_count=state.success_count + successes,
         error_count=state.error_count + new.error_count - old.error_count,
         missed_count=state.missed_count + new.missed_count - old.missed_count,
         figures=state.figures.add_difference(new.figures, old.figures),
         longest=max(state.longest, new.longest),
-        durations=(*_recent_durations(state), *durations)[-DURATION_SAMPLE_SIZE:],
-    )
-    return msgspec.structs.replace(
-        _with_later_times(state, new),
+        durations=_append_durations(state, *durations),
         last_good=state.last_good if new.last_good is None else _later_of(state.last_good, new.last_good),
         last_bad=state.last_bad if new.last_bad is None else _later_of(state.last_bad, new.last_bad),
     )
 
 
 def _with_later_times(state: JobState, other: JobState) -> JobState:
-    return msgspec.structs.replace(
+    return replace(
         state,
         last_success=max(state.last_success or 0, other.last_success or 0) or None,
         last_error=max(state.last_error or 0, other.last_error or 0) or None,
@@ -138,7 +124,7 @@ def _with_later_times(state: JobState, other: JobState) -> JobState:
 
 def restore_counters(state: JobState, backup: JobState) -> JobState:
     """Return the job's state with the counters of a backup. As in Dkron, the larger counts and the later times win."""
-    return msgspec.structs.replace(
+    return replace(
         _with_later_times(state, backup),
         success_count=max(state.success_count, backup.success_count),
         error_count=max(state.error_count, backup.error_count),
@@ -148,22 +134,7 @@ def restore_counters(state: JobState, backup: JobState) -> JobState:
 
 
 def reset_counters(state: JobState, now: TimeNs) -> JobState:
-    return msgspec.structs.replace(
-        state,
-        success_count=0,
-        error_count=0,
-        last_success=None,
-        last_error=None,
-        missed_count=0,
-        last_missed=None,
-        last_good=None,
-        last_bad=None,
-        status=JobStatus.UNTRIGGERED,
-        status_group=0,
-        figures=RunStatistics(origin=now),
-        check=CheckStatus.NONE,
-        longest=0,
-        durations=(),
-        outputs=0,
-        imported=(0, ""),
-    )
+    empty = JobState(figures=RunStatistics(origin=now))
+    counts = ("success_count", "error_count", "missed_count", "figures", "longest", "durations", "outputs", "imported")
+    results = ("last_success", "last_error", "last_missed", "last_good", "last_bad", "status", "status_group", "check")
+    return replace(state, **{field: getattr(empty, field) for field in (*counts, *results)})

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.dependency import Dependency
 from dkronpy.core.model.job import Job
@@ -35,6 +35,7 @@ def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
 # in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
 # `JobState.met`.
 
+_Runs = tuple[ParentRun, ...]
 MAX_WAITING_RUNS_PER_PARENT: Final = 20
 """Only a parent's newest runs wait for the runs of the other parents."""
 
@@ -93,7 +94,7 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
             matched = ()
         else:
             met, matched = match_parent_runs(dependency, state.met, parent)
-        step.set_state(scheduler.states, name, msgspec.structs.replace(state, met=met))
+        step.set_state(scheduler.states, name, replace(state, met=met))
     if matched:
         group = scheduler.unused_run_id(name, now)
         by = ", ".join(f"{run.job}/{run.group}" for run in matched)
@@ -103,9 +104,7 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
         scheduler.own_triggers.add((name, group))
 
 
-def match_parent_runs(
-    dependency: Dependency, met: Sequence[ParentRun], new: ParentRun
-) -> tuple[tuple[ParentRun, ...], tuple[ParentRun, ...]]:
+def match_parent_runs(dependency: Dependency, met: Sequence[ParentRun], new: ParentRun) -> tuple[_Runs, _Runs]:
     """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and a
     complete set of one run per parent if there is one.
 
@@ -115,7 +114,7 @@ def match_parent_runs(
     for run in sorted({*met, new}, key=lambda run: (run.at, run.group)):
         if run.job in queues:
             queues[run.job].append(run)
-    matched: tuple[ParentRun, ...] = ()
+    matched: _Runs = ()
     while not matched and all(queues.values()):
         heads = tuple(queue[0] for queue in queues.values())
         window_start = max(head.at for head in heads) - dependency.window

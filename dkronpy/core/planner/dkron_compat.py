@@ -195,11 +195,8 @@ def _disable(job: _Json, field: str, why: str, notes: Notes) -> None:
 
 def _fit_to_limits(job: _Json, notes: Notes) -> None:
     for field in ("name", "parent_job"):
-        if (
-            isinstance(name := job.get(field), str)
-            and len(name) > MAX_NAME_CHARS
-            and replace_invalid_chars(name) == name
-        ):
+        name = job.get(field)
+        if isinstance(name, str) and len(name) > MAX_NAME_CHARS and replace_invalid_chars(name) == name:
             job[field] = to_job_name(name)
             notes.append((field, f"has more than {MAX_NAME_CHARS} characters, so it becomes {job[field]!r}"))
             if field == "name":

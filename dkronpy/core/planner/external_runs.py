@@ -7,17 +7,17 @@ from __future__ import annotations
 
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.dependents import remove_from_store
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import EXTERNAL_RUN_RETENTION_NS, SchedulerState
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
@@ -31,21 +31,17 @@ EXTERNAL_RUN_TIMEOUT_NS: Final = DAY
 """After this time, or twice the job's `expected` if that is longer, a run that has not ended is lost."""
 
 
-def decide_external_fire(
-    run: Execution, job: Job, reason: Reason | None, obstacle: Obstacle | None, now: TimeNs
-) -> Execution:
-    """Return a placeholder if the fire is to wait for a report, or else its final record. `reason` is why a normal job
-    would not run now. Pauses and exclusions skip the fire, but lateness alone does not."""
+def decide_external_fire(run: Execution, decision: Decision, now: TimeNs) -> Execution:
+    """Return a placeholder if the fire is to wait for a report, or else its final record. The `decision` is that for a
+    normal job. Pauses and exclusions skip the fire, but lateness alone does not."""
     if run.trigger is not Trigger.SCHEDULE:
         blocker = Blocker(Reason.CANCELLED, "the job runs elsewhere, so it can't be started here")
-    elif reason is None or (
-        reason in TOO_LATE_REASONS and run.count == 1 and now - run.fire <= MAX_AWAITED_FIRE_AGE_NS
-    ):
-        return msgspec.structs.replace(run, state=State.QUEUED, reason=Reason.NO_REPORT, not_before=now + job.grace)
-    elif reason in TOO_LATE_REASONS:
-        return mark_unreported(run, now)
+    elif decision.reason is not None and decision.reason not in TOO_LATE_REASONS:
+        blocker = Blocker(decision.reason, decision.obstacle)
+    elif decision.reason is None or (run.count == 1 and now - run.fire <= MAX_AWAITED_FIRE_AGE_NS):
+        return replace(run, state=State.QUEUED, reason=Reason.NO_REPORT, not_before=now + decision.job.grace)
     else:
-        blocker = Blocker(reason, obstacle)
+        return mark_unreported(run, now)
     return blocker.apply_to(run, State.SKIPPED, finished=now)
 
 
@@ -53,9 +49,7 @@ def mark_unreported(run: Execution, now: TimeNs) -> Execution:
     """Return the record of a fire that no host has reported."""
     waited = format_whole_seconds(now - run.decided)
     error = f"no report came within {waited}" if run.is_waiting else "no report came"
-    return msgspec.structs.replace(
-        run, state=State.MISSED, reason=Reason.NO_REPORT, error=error, not_before=0, finished=now, env={}
-    )
+    return replace(run, state=State.MISSED, reason=Reason.NO_REPORT, error=error, not_before=0, finished=now, env={})
 
 
 def is_reported(scheduler: SchedulerState, name: str, fire: TimeNs) -> bool:
@@ -109,7 +103,7 @@ def result_from_report(key: ExecutionKey, report: HostReport) -> ExecutionEnded:
     assert report.finished is not None, "the run has ended"
     state = State.SUCCESS if report.success else State.FAILED
     result = ExecutionEnded(key, state, report.started, report.finished, report.exit_code, report.error)
-    return msgspec.structs.replace(result, size=report.output_size, usage=report.usage, cause=report.cause)
+    return replace(result, size=report.output_size, usage=report.usage, cause=report.cause)
 
 
 def _add_reported_run(scheduler: SchedulerState, step: Step, job: Job, id: str, report: HostReport, now: TimeNs) -> Run:
@@ -134,7 +128,7 @@ def _add_reported_run(scheduler: SchedulerState, step: Step, job: Job, id: str, 
     run = Run([execution])
     state = scheduler.state(job.name)
     if missed and run.group < missed == state.status_group:  # The job's status now depends on this run instead.
-        step.set_state(scheduler.states, job.name, msgspec.structs.replace(state, status_group=run.group))
+        step.set_state(scheduler.states, job.name, replace(state, status_group=run.group))
     scheduler.add_run(run)
     step.put_run(run)
     step.decided.append(run.first)
@@ -148,26 +142,20 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
     started = report.local or report.started or report.finished or report.at
     missed = report.missed
     upcoming = _next_undecided_fire(scheduler, job, started)
-    waiting = {
-        scheduler.runs.placeholder(job.name, group).fire: group for group in scheduler.queue.by_job.get(job.name, ())
-    }
+    waiting = {run.fire: run for run in scheduler.runs.queued(job.name)}
     open_fires = sorted({*waiting, *upcoming})
     # Prefer the newest open fire that was due when the run started. Otherwise the run may have started early for the
     # next one, unless only its end is known.
     early = early_start_allowance(scheduler.schedule(job), job, started)
     latest = started + min(MAX_CLOCK_SKEW_NS, early)
     until = latest if report.started is None else started + early
-    due = [
-        fire
-        for fire in open_fires
-        if fire <= latest and (fire <= now + MAX_CLOCK_SKEW_NS or started <= fire + job.grace)
-    ]
+    begun = (fire for fire in open_fires if fire <= latest)
+    due = [fire for fire in begun if fire <= now + MAX_CLOCK_SKEW_NS or started <= fire + job.grace]
     fire = due[-1] if due else next((fire for fire in open_fires if latest < fire <= until), 0)
     if fire:
         if fire in waiting:
-            placeholder = scheduler.runs.placeholder(job.name, waiting[fire])
-            scheduler.runs.dequeue(placeholder)
-            step.drop_run(job.name, placeholder.group)
+            scheduler.runs.dequeue(waiting[fire])
+            step.drop_run(job.name, waiting[fire].group)
         return fire, 0
     # No fire is open. The report may be late for a fire that was recorded as missed, in the history or in the store.
     decided = [run.first for run in scheduler.runs.of_job(job.name)]
@@ -191,8 +179,8 @@ def _next_undecided_fire(scheduler: SchedulerState, job: Job, started: TimeNs) -
         if fire > started + MAX_EARLY_START_NS:
             break
         if not is_reported(scheduler, job.name, fire):
-            reason, _ = scheduler.exclusions.skip_reason(job, schedule, fire, fire, scheduler.pause)
-            return [fire] if reason is None else []
+            decision = scheduler.exclusions.decide(job, schedule, fire, fire, scheduler.pause)
+            return [fire] if decision.reason is None else []
     return []
 
 
@@ -230,14 +218,10 @@ def check_external_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> N
 
 def _may_leave_store(scheduler: SchedulerState, run: Run, now: TimeNs) -> bool:
     """Return whether the history has the run, and neither a repeated report nor its fire can still arrive."""
-    execution = run.first
     head = scheduler.timeline.peek()
-    decided = run.job not in scheduler.backlogs and (head is None or head[0] > execution.fire)
-    return (
-        run.is_fully_archived
-        and run.ended_at + EXTERNAL_RUN_RETENTION_NS <= now
-        and (decided or scheduler.job_of(execution) is None)
-    )
+    is_decided = run.job not in scheduler.backlogs and (head is None or head[0] > run.first.fire)
+    is_old = run.ended_at + EXTERNAL_RUN_RETENTION_NS <= now
+    return run.is_fully_archived and is_old and (is_decided or scheduler.job_of(run.first) is None)
 
 
 def _lost_reason(scheduler: SchedulerState, execution: Execution, now: TimeNs) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, last_finished_execution
@@ -47,7 +47,7 @@ class Blocker:
         if isinstance(error, Obstacle):
             obstacle = error
             error = describe_obstacle(error)
-        return msgspec.structs.replace(
+        return replace(
             run,
             state=state,
             reason=self.reason,
@@ -73,7 +73,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
         max_nodes = MAX_EXECUTIONS_PER_RUN
         if run is not None:
             group = max(job.concurrency_groups, key=len, default="")
-            max_nodes = max_executions_for(msgspec.structs.replace(run, concurrency_group=group), nodes)
+            max_nodes = max_executions_for(replace(run, concurrency_group=group), nodes)
         if len(nodes) > max_nodes:
             detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
             if max_nodes < MAX_EXECUTIONS_PER_RUN:
@@ -106,8 +106,7 @@ def unknown_last_node(state: JobState, candidates: CandidateNodes) -> Sequence[s
 def node_wait_deadline(
     scheduler: SchedulerState, job: Job, missing: Blocker, trigger: Trigger, now: TimeNs, *, since: TimeNs
 ) -> TimeNs:
-    """Return until when a run that should have started at `since` waits for a node. If that is not after `now`,
-    the run doesn't wait."""
+    """Return until when a run that was due at `since` waits for a node. It doesn't wait if that time has come."""
     if job.wait_for_target or not missing.absent_nodes:
         return now + job.wait_for_target
     return since + max_node_wait(job, scheduler.schedule(job), trigger)
@@ -166,9 +165,8 @@ def give_up_waiting(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> 
     if not missing.absent_nodes:
         return missing.apply_to(run, State.SKIPPED, finished=now)
     reason = Reason.NOT_WANTED if _forbids_late_start(job, run.trigger) else missing.reason
-    return Blocker(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away").apply_to(
-        run, State.MISSED, finished=now
-    )
+    away = Blocker(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away")
+    return away.apply_to(run, State.MISSED, finished=now)
 
 
 def _forbids_late_start(job: Job, trigger: Trigger) -> bool:
@@ -176,8 +174,7 @@ def _forbids_late_start(job: Job, trigger: Trigger) -> bool:
 
 
 def join_names_with_verb(names: Sequence[str], singular: str, plural: str) -> str:
-    """Return the names followed by the verb, in its singular or plural form: `a is`, `a and b are`,
-    `a, b, c, d, e and 7 more are`."""
+    """Return the names and the fitting form of a verb: `a is`, `a and b are`, `a, b, c, d, e and 7 more are`."""
     return f"{_join_names(names)} {singular if len(names) == 1 else plural}"
 
 

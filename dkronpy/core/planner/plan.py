@@ -8,38 +8,29 @@ from __future__ import annotations
 
 import heapq
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey, KillExecution
+from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted, Inventory, KillExecution
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.planner import results
 from dkronpy.core.planner.adoption import adopt_edits, purge_deleted_jobs
 from dkronpy.core.planner.backfills import start_backfills
 from dkronpy.core.planner.counters import reset_counters
 from dkronpy.core.planner.dependents import remove_from_store, start_dependents
 from dkronpy.core.planner.external_runs import apply_reports, check_external_runs
-from dkronpy.core.planner.inputs import take_inputs
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired
 from dkronpy.core.planner.queued import skip_queued_run, start_queued
 from dkronpy.core.planner.reassign import reassign
-from dkronpy.core.planner.results import (
-    apply_results,
-    end_execution,
-    remove_archived_runs,
-    replace_execution,
-    withdraw_if_refused,
-)
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import apply_decision, dispatch_execution
-from dkronpy.core.planner.step import MAX_STEP_BYTES, Decision, Step
+from dkronpy.core.planner.step import MAX_STEP_BYTES, Step
 from dkronpy.core.planner.timing.exclusions import contains_fire, early_fires, pack_fires
 from dkronpy.core.planner.triggers import cancel_trigger, count_imported, start_triggers
-from dkronpy.core.schedule import env_at
 from dkronpy.core.values.units import TimeNs
 
 MAX_SMALL_RUN_BYTES = MAX_STEP_BYTES // 4
-"""After a full step, the next one only handles runs up to this size, so that a run on many nodes can't starve
-others."""
+"""After a full step, the next only handles runs up to this size, so that a run on many nodes can't starve others."""
 RESERVED_CHANGES = 4
 """Changes that only due fires may use. Other decisions sometimes change more records than the room they ask for."""
 
@@ -57,15 +48,15 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
     if scheduler.last_step_was_full:
         step.max_run_bytes = MAX_SMALL_RUN_BYTES
     # Inputs come first, so that all phases see the same edits and nodes.
-    take_inputs(scheduler)
+    _take_inputs(scheduler)
     scheduler.begin_edits(now)
     scheduler.update_candidates()
     # Runs end before others start: that frees their slots, and a run that is over must not count as an overlap.
     # Dependent jobs become triggers here, which can then start in the same step.
     apply_reports(scheduler, step, now)
-    apply_results(scheduler, step, now)
+    results.apply_results(scheduler, step, now)
     start_dependents(scheduler, step, now)
-    remove_archived_runs(scheduler, step)
+    results.remove_archived_runs(scheduler, step)
     check_external_runs(scheduler, step, now)
     purge_deleted_jobs(scheduler, step, now)
     # Imported runs, backfills and due fires wait for edits to be adopted, so this order saves them a step.
@@ -96,10 +87,62 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Step | Non
         # Large runs may have been left out, so an empty step doesn't yet mean that there is nothing to do.
         return plan(scheduler, now, max_changes) if small_runs_only else None
     step.finalize()
-    step.cursor = scheduler.cursor = msgspec.structs.replace(
-        step.cursor or scheduler.cursor, commit=scheduler.cursor.commit + 1
-    )
+    step.cursor = scheduler.cursor = replace(step.cursor or scheduler.cursor, commit=scheduler.cursor.commit + 1)
     return step
+
+
+def _take_inputs(scheduler: SchedulerState) -> None:
+    """Take everything from the inbox except results, which wait there until a commit has room for them."""
+    inbox = scheduler.inbox
+    while inbox.states:
+        name, state = inbox.states.popleft()
+        if not state.adopted:  # Otherwise this is the store's echo of the leader's own write.
+            scheduler.states.setdefault(name, state)
+    while inbox.edits:
+        scheduler.add_edit(*inbox.edits.popleft())
+    while inbox.triggers:
+        name, group, record = inbox.triggers.popleft()
+        if (name, group) in scheduler.own_triggers:
+            scheduler.own_triggers.discard((name, group))
+        else:
+            scheduler.add_trigger(name, group, record)
+    while inbox.reports:
+        name, id, report = inbox.reports.popleft()
+        scheduler.reports[name, id] = report
+        scheduler.new_reports.append((name, id))
+    while inbox.kills:
+        scheduler.request_kill(*inbox.kills.popleft())
+    while inbox.backfills:
+        scheduler.set_backfill(*inbox.backfills.popleft())
+    while inbox.inventories:
+        _reconcile_inventory(scheduler, *inbox.inventories.popleft())
+
+
+def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Inventory) -> None:
+    """Compare the executions that a node lists when it connects with the executions that it should have.
+
+    A dispatch from an earlier session can no longer start, so it is safe to send it again if the node's spool (its
+    directory of executions) lacks it. If the spool is a new one, as on an empty disk, the execution is lost."""
+    scheduler.start_failures.note_session(node, inventory.fault)
+    scheduler.node_limits.update(node, inventory.limits)
+    known = {status.key for status in inventory.executions}
+    for status in inventory.executions:
+        if status.ended is not None:
+            scheduler.inbox.ended.append(status.ended)
+        elif status.started is not None:
+            scheduler.inbox.started[status.key] = ExecutionStarted(status.key, status.started)
+    for execution in scheduler.runs.dispatched():
+        key = execution.key
+        if execution.node != node or key in known:
+            continue
+        if execution.spool and execution.spool != inventory.spool:
+            error = "the node came back with another spool: whether the execution ended is unknown"
+            scheduler.inbox.lost.append((key, error))
+        elif execution.state is State.RUNNING:
+            scheduler.inbox.lost.append((key, "the node no longer knows the execution"))
+        else:
+            scheduler.inbox.resend[key] = None
+    scheduler.new_kills.extend(key for key in scheduler.kills if key[3] == node and key not in scheduler.new_kills)
 
 
 def _start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -110,24 +153,20 @@ def _start_due_fires(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
     while (head := scheduler.timeline.peek()) is not None and head[0] <= now and step.has_room(2):
         fire, job, schedule = scheduler.timeline.pop()
         last = fire, job.name
-        if _ran_early(scheduler, step, job.name, fire):
-            continue
-        reason, obstacle = scheduler.exclusions.skip_reason(job, schedule, fire, now, scheduler.pause)
-        env = env_at(schedule, fire) if reason is None else {}
-        apply_decision(scheduler, step, Decision(job, fire, reason=reason, obstacle=obstacle, env=env), now)
+        if not _ran_early(scheduler, step, job.name, fire):
+            apply_decision(scheduler, step, scheduler.exclusions.decide(job, schedule, fire, now, scheduler.pause), now)
     if last is not None:
-        step.cursor = scheduler.cursor = msgspec.structs.replace(scheduler.cursor, time=last[0], job=last[1])
+        step.cursor = scheduler.cursor = replace(scheduler.cursor, time=last[0], job=last[1])
 
 
 def _ran_early(scheduler: SchedulerState, step: Step, name: str, fire: TimeNs) -> bool:
-    """Return whether this fire ran before its time because the clock was ahead. Forget all such fires once the last one
-    is due."""
+    """Return whether this fire already ran because a clock was ahead. Forget all such fires when the last is due."""
     state = scheduler.state(name)
     if state.early is None:
         return False
     early = early_fires(state)
     if name not in scheduler.backlogs and (not early or fire >= early[-1]):
-        step.set_state(scheduler.states, name, msgspec.structs.replace(state, early=None))
+        step.set_state(scheduler.states, name, replace(state, early=None))
     return contains_fire(early, fire)
 
 
@@ -143,13 +182,14 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             scheduler.kills.pop(key, None)
             step.handled_requests.add(("kills", key))
         elif execution.is_waiting:
-            cancelled = msgspec.structs.replace(execution, ended_by=scheduler.kills.pop(key))
+            cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
             skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
             step.handled_requests.add(("kills", key))
         elif execution.state is State.QUEUED:
             error = "ended while it waited for its next attempt"
-            result = msgspec.structs.replace(execution, state=State.KILLED, finished=now, error=error)
-            end_execution(scheduler, step, result, now)
+            results.end_execution(
+                scheduler, step, replace(execution, state=State.KILLED, finished=now, error=error), now
+            )
         else:
             step.kills.append(KillExecution(key, key in scheduler.forced_kills))
     scheduler.new_kills.extend(postponed)
@@ -157,9 +197,8 @@ def _apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 
 def _reset_counters(scheduler: SchedulerState, step: Step) -> None:
     """Reset the counters of jobs whose history was deleted on request."""
-    cleared = scheduler.inbox.cleared
-    while cleared and step.has_room(2):
-        name, until = cleared.popleft()
+    while scheduler.inbox.cleared and step.has_room(2):
+        name, until = scheduler.inbox.cleared.popleft()
         step.handled_requests.add(("clears", name))
         if name in scheduler.states:
             step.set_state(scheduler.states, name, reset_counters(scheduler.states[name], until))
@@ -174,15 +213,13 @@ def _start_retries(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             continue
         job = scheduler.job_of(execution)
         if job is None:
-            result = msgspec.structs.replace(execution, state=State.KILLED, finished=now, error="the job was deleted")
-            end_execution(scheduler, step, result, now)
-            continue
-        if _end_if_undispatchable(scheduler, step, job, execution, now):
-            continue
-        spool = scheduler.spools.get(execution.node, "")
-        sent = msgspec.structs.replace(execution, state=State.DISPATCHED, epoch=scheduler.epoch, spool=spool)
-        replace_execution(scheduler, step, sent)
-        dispatch_execution(scheduler, step, job, sent)
+            result = replace(execution, state=State.KILLED, finished=now, error="the job was deleted")
+            results.end_execution(scheduler, step, result, now)
+        elif not _end_if_undispatchable(scheduler, step, job, execution, now):
+            spool = scheduler.spools.get(execution.node, "")
+            sent = replace(execution, state=State.DISPATCHED, epoch=scheduler.epoch, spool=spool)
+            results.replace_execution(scheduler, step, sent)
+            dispatch_execution(scheduler, step, job, sent)
 
 
 def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
@@ -206,14 +243,14 @@ def _resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> No
             continue
         if _end_if_undispatchable(scheduler, step, job, execution, now):
             continue
-        if withdraw_if_refused(scheduler, step, job, execution, now):
+        if results.withdraw_if_refused(scheduler, step, job, execution, now):
             continue
         fault = scheduler.start_failures.without_runner.get(execution.node)
         if fault and reassign(scheduler, step, execution, fault):
             continue
         if not execution.spool:
-            execution = msgspec.structs.replace(execution, spool=spool)
-            replace_execution(scheduler, step, execution)
+            execution = replace(execution, spool=spool)
+            results.replace_execution(scheduler, step, execution)
         dispatch_execution(scheduler, step, job, execution)
 
 
@@ -227,25 +264,23 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: 
     early = early_fires(state)
     is_sole_execution = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
     if state.early is not None and is_sole_execution and execution.fire > now and contains_fire(early, execution.fire):
-        others = msgspec.structs.replace(
-            state.early, fires=pack_fires(fire for fire in early if fire != execution.fire)
-        )
-        step.set_state(scheduler.states, execution.job, msgspec.structs.replace(state, early=others))
+        others = replace(state.early, fires=pack_fires(fire for fire in early if fire != execution.fire))
+        step.set_state(scheduler.states, execution.job, replace(state, early=others))
         scheduler.runs.end_run(run)
         remove_from_store(scheduler, step, run)
     else:
-        end_execution(scheduler, step, Blocker(Reason.DELETED).apply_to(execution, State.SKIPPED, finished=now), now)
+        results.end_execution(
+            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, State.SKIPPED, finished=now), now
+        )
 
 
 def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
     """End the execution if it may no longer be dispatched, and return whether it was ended."""
     if scheduler.is_from_trial_restore(execution.fire):
-        reason = Reason.PAUSED
-        state = State.SKIPPED
+        result = Blocker(Reason.PAUSED).apply_to(execution, State.SKIPPED, finished=now)
     elif is_dispatch_expired(scheduler, job, execution, now):
-        reason = Reason.OUTSIDE_WINDOW
-        state = State.MISSED
+        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, State.MISSED, finished=now)
     else:
         return False
-    end_execution(scheduler, step, Blocker(reason).apply_to(execution, state, finished=now), now)
+    results.end_execution(scheduler, step, result, now)
     return True

@@ -10,15 +10,9 @@ from collections.abc import Sequence
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import mark_unreported
-from dkronpy.core.planner.missing_nodes import (
-    MAX_FIRES_AWAITING_NODE,
-    Blocker,
-    find_nodes,
-    give_up_waiting,
-    node_wait_deadline,
-    waiting_placeholder,
-)
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results import count_missed, replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting import find_blocker, launch_run
@@ -56,23 +50,19 @@ def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
 
 def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> Job | None:
     """Drop the job's queued runs that a newer one replaces, or all if it was deleted. Return the job if runs remain."""
-    queue = scheduler.queue
-    while (groups := queue.by_job.get(name)) and step.has_room(2):
-        placeholder = scheduler.runs.placeholder(name, groups[0])
-        job = scheduler.job_of(placeholder)
+    while (groups := scheduler.queue.by_job.get(name)) and step.has_room(2):
+        first = scheduler.runs.placeholder(name, groups[0])
+        job = scheduler.job_of(first)
         if job is None:
-            skip_queued_run(scheduler, step, placeholder, Blocker(Reason.DELETED), now)
-        elif job.is_external != (placeholder.reason == Reason.NO_REPORT):
-            skip_queued_run(
-                scheduler, step, placeholder, Blocker(Reason.CANCELLED, "the job's executor has changed"), now
-            )
+            skip_queued_run(scheduler, step, first, Blocker(Reason.DELETED), now)
+        elif job.is_external != (first.reason == Reason.NO_REPORT):
+            skip_queued_run(scheduler, step, first, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
         elif job.is_external:
-            queue.mark_without_node(job)  # The job waits for its host's reports, not for a node.
+            scheduler.queue.mark_without_node(job)  # The job waits for its host's reports, not for a node.
             return None
         elif job.concurrency in NEWEST_ONLY_POLICIES and len(groups) > 1:
-            *older, newest = sorted(groups, key=lambda group: scheduler.runs.placeholder(name, group).decided)
-            placeholder = scheduler.runs.placeholder(name, older[0])
-            skip_queued_run(scheduler, step, placeholder, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest)), now)
+            oldest, *_, newest = sorted(scheduler.runs.queued(name), key=lambda run: run.decided)
+            skip_queued_run(scheduler, step, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.group)), now)
         elif (result := _expire_surplus_fire(scheduler, job, groups, now)) is not None:
             _finish_queued_run(scheduler, step, result)
         else:
@@ -86,7 +76,7 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
     latest_only = job.catchup.policy is CatchupPolicy.LATEST
     if len(groups) <= (1 if latest_only else MAX_FIRES_AWAITING_NODE):
         return None
-    waiting = [scheduler.runs.placeholder(job.name, group) for group in groups]
+    waiting = scheduler.runs.queued(job.name)
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest_only and len(fires) > 1:
         return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).apply_to(fires[0], State.MISSED, finished=now)
@@ -113,11 +103,11 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs) 
         skip_queued_run(scheduler, step, placeholder, missing, now)
         return True
     if not placeholder.not_before:  # Until now, the run has waited for something other than a node.
-        until = node_wait_deadline(scheduler, job, missing, placeholder.trigger, now, since=now)
+        until = missing_nodes.node_wait_deadline(scheduler, job, missing, placeholder.trigger, now, since=now)
         if until <= now:
             _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
             return True
-        replace_execution(scheduler, step, waiting_placeholder(placeholder, missing, until))
+        replace_execution(scheduler, step, missing_nodes.waiting_placeholder(placeholder, missing, until))
         scheduler.queue.set_deadline(job.name, placeholder.group, until)
     scheduler.queue.mark_without_node(job)
     return False
@@ -146,23 +136,21 @@ def _end_expired(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         heapq.heappop(deadlines)
 
 
-def _expire(scheduler: SchedulerState, step: Step, placeholder: Execution, now: TimeNs) -> None:
-    job = scheduler.job_of(placeholder)
+def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) -> None:
+    job = scheduler.job_of(run)
     if job is None:
-        skip_queued_run(scheduler, step, placeholder, Blocker(Reason.DELETED), now)
+        skip_queued_run(scheduler, step, run, Blocker(Reason.DELETED), now)
         return
-    if placeholder.reason == Reason.NO_REPORT:
-        _finish_queued_run(scheduler, step, mark_unreported(placeholder, now))
+    if run.reason == Reason.NO_REPORT:
+        _finish_queued_run(scheduler, step, mark_unreported(run, now))
         return
     _, missing = find_nodes(scheduler, job)
     if missing is not None and missing.reason is Reason.NO_TARGET:
-        _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
-    elif _expired_without_leader(scheduler, job, placeholder.not_before, now):
-        _finish_queued_run(
-            scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(placeholder, State.MISSED, finished=now)
-        )
+        _finish_queued_run(scheduler, step, give_up_waiting(run, job, missing, now))
+    elif _expired_without_leader(scheduler, job, run.not_before, now):
+        _finish_queued_run(scheduler, step, Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, State.MISSED, finished=now))
     else:  # A node has appeared, so the run only waits for other runs to end.
-        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(placeholder, State.QUEUED))
+        replace_execution(scheduler, step, Blocker(Reason.OVERLAP).apply_to(run, State.QUEUED))
         scheduler.queue.changed = True
 
 
@@ -172,10 +160,8 @@ def _expired_without_leader(scheduler: SchedulerState, job: Job, deadline: TimeN
     return now - deadline > ON_TIME_TOLERANCE_NS and not paused and find_blocker(scheduler, job, new=False) is None
 
 
-def skip_queued_run(
-    scheduler: SchedulerState, step: Step, placeholder: Execution, blocker: Blocker, now: TimeNs
-) -> None:
-    _finish_queued_run(scheduler, step, blocker.apply_to(placeholder, State.SKIPPED, finished=now))
+def skip_queued_run(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, now: TimeNs) -> None:
+    _finish_queued_run(scheduler, step, blocker.apply_to(run, State.SKIPPED, finished=now))
 
 
 def _finish_queued_run(scheduler: SchedulerState, step: Step, result: Execution) -> None:
@@ -186,9 +172,8 @@ def _finish_queued_run(scheduler: SchedulerState, step: Step, result: Execution)
     step.results.append((result, None))
     if result.counts_as_missed:
         count_missed(scheduler, step, result)
-    elif (
-        result.reason == Reason.SUPERSEDED and result.trigger not in USER_TRIGGERS and (job := scheduler.job_of(result))
-    ):
-        step.set_state(
-            scheduler.states, job.name, scheduler.observer.on_superseded(scheduler.state(job.name), job, result)
-        )
+        return
+    job = scheduler.job_of(result)
+    if job is not None and result.reason == Reason.SUPERSEDED and result.trigger not in USER_TRIGGERS:
+        state = scheduler.observer.on_superseded(scheduler.state(job.name), job, result)
+        step.set_state(scheduler.states, job.name, state)

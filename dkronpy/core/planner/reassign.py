@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.nodes.member import split_tag_count
@@ -29,7 +30,7 @@ def reassign(scheduler: SchedulerState, step: Step, execution: Execution, reason
     all_declined = [declined, *(each for other in run.executions.values() for each in other.declined)]
     if len(msgspec.json.encode(all_declined)) > MAX_DECLINED_BYTES or not (nodes := _other_nodes(scheduler, job, run)):
         return False
-    successor = msgspec.structs.replace(
+    successor = replace(
         execution,
         node=scheduler.rng.choice(nodes),
         epoch=scheduler.epoch,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Collection, Container, Iterable, Sequence
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, JobStatus
@@ -54,9 +54,8 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         key, error = inbox.lost.popleft()
         execution = scheduler.runs.execution(key)
         if execution is not None and not execution.state.is_final:
-            end_execution(
-                scheduler, step, mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution)), now
-            )
+            lost = mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution))
+            end_execution(scheduler, step, lost, now)
     due = [key for key, report in inbox.started.items() if report.at + START_REPORT_DELAY_NS <= now]
     for key in due:
         if not step.has_room(1, scheduler.runs.of_execution(key)):
@@ -65,16 +64,13 @@ def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         execution = scheduler.runs.execution(key)
         if execution is not None and execution.state is State.DISPATCHED:
             scheduler.start_failures.clear_node(execution.node)
-            replace_execution(
-                scheduler, step, msgspec.structs.replace(execution, state=State.RUNNING, started=report.at)
-            )
+            replace_execution(scheduler, step, replace(execution, state=State.RUNNING, started=report.at))
 
 
 def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
-    if (
-        report.finished > now + MAX_CLOCK_SKEW_NS
-    ):  # With an end in the future, later executions would not count as newer.
-        report = msgspec.structs.replace(report, finished=now)
+    # With an end in the future, later executions would not count as newer.
+    if report.finished > now + MAX_CLOCK_SKEW_NS:
+        report = replace(report, finished=now)
     scheduler.inbox.started.pop(report.key, None)
     execution = scheduler.runs.execution(report.key)
     if execution is not None and execution.state is State.DISPATCHED:
@@ -109,7 +105,8 @@ def end_execution(
     """Record a result and what follows from it: counters, and a retry or the end of the run."""
     killed_by = scheduler.kills.pop(result.key, None)
     if killed_by is not None:
-        result = _attribute_kill(result, killed_by)
+        if result.state is State.KILLED:  # An empty name means that a newer run has replaced this one.
+            result = replace(result, ended_by=killed_by, error=result.error if killed_by else REPLACED_ERROR)
         scheduler.forced_kills.discard(result.key)
         step.handled_requests.add(("kills", result.key))
     run = scheduler.runs[result.job, result.group]
@@ -117,7 +114,7 @@ def end_execution(
     refused = report is not None and report.refused
     next_attempt, no_retry_reason = _next_attempt(scheduler, run, job, result, now, refused=refused)
     if no_retry_reason:
-        result = msgspec.structs.replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
+        result = replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
     step.results.append((result, report))
     run.put(result)
     before = scheduler.state(result.job)
@@ -130,9 +127,7 @@ def end_execution(
             run.put(next_attempt)
             heapq.heappush(scheduler.runs.retries, (next_attempt.not_before, next_attempt.key))
     if run.is_complete:
-        _end_run(
-            scheduler, step, run, job, RunEnding(result, before, killed_by, "" if report is None else report.cause)
-        )
+        _end_run(scheduler, step, run, job, RunEnding(result, before, killed_by, report.cause if report else ""))
     step.put_run(run)
 
 
@@ -173,10 +168,10 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
     newest = run.group >= state.status_group
     if newest:
         group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = msgspec.structs.replace(state, status=status, status_group=group, check=run.worst_check_status())
+        state = replace(state, status=status, status_group=group, check=run.worst_check_status())
     state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if success and job.ephemeral:
-        state = msgspec.structs.replace(state, spent=True)
+        state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     step.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
@@ -222,7 +217,7 @@ def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) ->
     group = max(result.group, result.last)
     newest = group >= state.status_group
     if newest:
-        state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=group)
+        state = replace(state, status=JobStatus.FAILED, status_group=group)
     return scheduler.observer.on_missed(state, job, result, newest=newest)
 
 
@@ -234,9 +229,8 @@ def replace_execution(scheduler: SchedulerState, step: Step, execution: Executio
 
 def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
     """Remove the runs that the history now holds, and whose reports (mails, web hooks) have been sent."""
-    stored = scheduler.inbox.archived
-    while stored and step.has_room(1):
-        execution = stored.popleft()
+    while scheduler.inbox.archived and step.has_room(1):
+        execution = scheduler.inbox.archived.popleft()
         key = execution.key
         reported = key in scheduler.inbox.reports_sent
         scheduler.inbox.reports_sent.discard(key)
@@ -265,11 +259,13 @@ def with_result(
     executions have returned. If the execution was `lost`, `Execution.replaced` notes that."""
     error = report.error
     data = report.data
-    exited_by_itself = report.state in (State.SUCCESS, State.FAILED)
+    check = CheckStatus.NONE
+    if job_is_check or execution.check:
+        check = check_status(report.exit_code, exited_by_itself=report.state in (State.SUCCESS, State.FAILED))
     if len(data) > MAX_RETURN_DATA_CHARS - returned_chars:
         data = ""
         error = "; ".join(filter(None, (error, "the data that it returned is not kept: its run has too much")))
-    return msgspec.structs.replace(
+    return replace(
         execution,
         state=report.state,
         started=report.started,
@@ -278,9 +274,7 @@ def with_result(
         error=error[:MAX_ERROR_CHARS],
         return_data=data,
         usage=report.usage,
-        check=check_status(report.exit_code, exited_by_itself=exited_by_itself)
-        if job_is_check or execution.check
-        else CheckStatus.NONE,
+        check=check,
         output_size=report.size,
         output_sha256=report.sha256,
         output_marks=report.marks,
@@ -288,19 +282,10 @@ def with_result(
     )
 
 
-def _attribute_kill(result: Execution, by: str) -> Execution:
-    """Add the user who killed the execution. An empty name means that a newer run replaced it."""
-    if result.state is not State.KILLED:
-        return result
-    return msgspec.structs.replace(result, ended_by=by, error=result.error if by else REPLACED_ERROR)
-
-
 def mark_lost(execution: Execution, now: TimeNs, error: str, *, job_is_check: bool = False) -> Execution:
     """Return the execution as lost, or as missed if its dispatch was never sent."""
     status = CheckStatus.UNKNOWN if job_is_check else CheckStatus.NONE
-    result = msgspec.structs.replace(
-        execution, state=State.LOST, finished=now, error=error[:MAX_ERROR_CHARS], check=status
-    )
+    result = replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR_CHARS], check=status)
     return _mark_missed(result) if execution.is_unsent else result
 
 
@@ -311,7 +296,7 @@ def find_never_started(executions: Iterable[Execution], inventory: Inventory, at
     dispatch from an earlier session."""
     known = {status.key for status in inventory.executions}
     return [
-        _mark_missed(msgspec.structs.replace(execution, replaced=_replaced_states(execution)))
+        _mark_missed(replace(execution, replaced=_replaced_states(execution)))
         for execution in executions
         if execution.error.startswith(OUT_OF_CONTACT_ERROR)
         and execution.started is None
@@ -323,7 +308,7 @@ def find_never_started(executions: Iterable[Execution], inventory: Inventory, at
 
 def _mark_missed(execution: Execution) -> Execution:
     error = f"{execution.node} was away"
-    return msgspec.structs.replace(execution, state=State.MISSED, reason=Reason.NO_TARGET, error=error)
+    return replace(execution, state=State.MISSED, reason=Reason.NO_TARGET, error=error)
 
 
 def _replaced_states(execution: Execution) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionKey
@@ -67,7 +68,7 @@ class Run:
         if self.size > MAX_DETAILED_RECORD_BYTES:
             executions = tuple(each.without_details if each.state.is_final else each for each in executions)
         if self.env or self.origin is not None:
-            executions = tuple(msgspec.structs.replace(execution, env={}, origin=None) for execution in executions)
+            executions = tuple(replace(execution, env={}, origin=None) for execution in executions)
         if not self.reports_sent:
             return RunRecord(executions, self.env, self.origin, self.dependents)
         sent = tuple(index for index, key in enumerate(self.executions) if key in self.reports_sent)
@@ -150,7 +151,6 @@ class Run:
         return declined.union(self.executions)
 
     def put(self, execution: Execution) -> None:
-        """Add or replace an execution."""
         key = execution.key
         old = self.executions.get(key)
         if old is not None:
@@ -185,7 +185,7 @@ class Run:
         return [each for each in ordered if (each.attempt, each.node) not in retried]
 
     def was_retried(self, execution: Execution) -> bool:
-        """Return whether a later attempt replaces this one."""
+        """Return whether a later attempt replaces the execution."""
         replaced = execution.attempt + 1, execution.node
         return not execution.success and any(
             (other.attempt, other.retry_of or other.node) == replaced for other in self.executions.values()
@@ -199,7 +199,6 @@ class Run:
         return JobStatus.PARTIALLY_FAILED if any(succeeded) else JobStatus.FAILED
 
     def worst_check_status(self) -> CheckStatus:
-        """Return the worst Nagios status among the last attempts."""
         return worst_status([execution.check for execution in self.last_attempts()])
 
 
@@ -207,7 +206,7 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
     """Return how many executions on these nodes fit into one record. `run` is a sample execution of the run."""
     longest = max(nodes, key=lambda node: len(node.encode()))
     now = run.decided
-    largest = msgspec.structs.replace(
+    largest = replace(
         run.without_details,
         attempt=100,
         node=longest,
@@ -225,5 +224,5 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
 def _size(execution: Execution) -> int:
     """Return the bytes of an execution in a run's record."""
     if execution.env or execution.origin is not None:
-        execution = msgspec.structs.replace(execution, env={}, origin=None)
+        execution = replace(execution, env={}, origin=None)
     return len(_encode(execution))

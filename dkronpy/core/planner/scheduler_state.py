@@ -119,11 +119,10 @@ class SchedulerState(JobDefinitions):
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.group), []).append(execution)
         for key, executions in by_run.items():
-            dependents = snapshot.dependents.get(key, ())
-            run = Run(executions, dependents)
+            run = Run(executions, snapshot.dependents.get(key, ()))
             run.reports_sent = snapshot.reports_sent.intersection(run.executions)
             self.add_run(run)
-            if dependents:
+            if run.dependents:
                 self.ended_runs.append(key)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
         for name, job in snapshot.jobs.items():
@@ -142,14 +141,11 @@ class SchedulerState(JobDefinitions):
         self.begin_edits(now)
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
-        for name, state in snapshot.states.items():
-            if state.purge:
-                self.purging[name] = state.purge
+        self.purging = {name: state.purge for name, state in snapshot.states.items() if state.purge}
 
     # ---- Requests from users.
 
     def add_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
-        """Add a trigger, unless it is known."""
         if (name, group) not in self.triggers:
             self.triggers[name, group] = record
             self.new_triggers.append((name, group))
@@ -171,37 +167,20 @@ class SchedulerState(JobDefinitions):
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         """Return when there may be something to plan, or None if only a new input can change that."""
         inbox = self.inbox
-        pending_work = (
-            inbox.ended,
-            inbox.lost,
-            inbox.archived,
-            inbox.resend,
-            inbox.cleared,
-            inbox.purged,
-            self.new_triggers and not self.upcoming_edits,  # These three may be waiting for an edit.
-            self.new_kills and not self.upcoming_edits,
-            self.new_reports and not self.upcoming_edits,
-            next(self.jobs_ready_for_import(), None),
-            self.ended_runs,
-            self.backlogs,
-            self.cursor.sweeps,
-            self.node_limits.unwritten,
-        )
-        if any(pending_work) or (self.queue.by_job and self.queue.changed and not self.is_paused):
+        has_events = inbox.ended or inbox.lost or inbox.archived or inbox.resend or inbox.cleared or inbox.purged
+        # Requests may be waiting for an upcoming edit, whose time is included below.
+        has_requests = (self.new_triggers or self.new_kills or self.new_reports) and not self.upcoming_edits
+        has_leftovers = self.ended_runs or self.backlogs or self.cursor.sweeps or self.node_limits.unwritten
+        may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
+        if has_events or has_requests or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
         times = [edits[0].since for edits in self.upcoming_edits.values()]
         if (observer_time := self.observer.wake_at(now)) is not None:
             times.append(observer_time)
-        if self.later_triggers:
-            times.append(self.later_triggers[0][0])
+        timers = (self.later_triggers, self.runs.retries, self.external_run_checks, self.queue.deadlines)
+        times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
             times.append(min(report.at for report in inbox.started.values()) + START_REPORT_DELAY_NS)
-        if self.runs.retries:
-            times.append(self.runs.retries[0][0])
-        if self.external_run_checks:
-            times.append(self.external_run_checks[0][0])
-        if self.queue.deadlines:
-            times.append(self.queue.deadlines[0][0])
         head = self.timeline.peek()
         if head is not None:
             times.append(head[0])
@@ -241,9 +220,8 @@ class SchedulerState(JobDefinitions):
     def add_run(self, run: Run) -> None:
         self.runs.add_run(run)
         if run.external:
-            self.external_run_checks.append(
-                (self.now + EXTERNAL_RUN_RETENTION_NS, run.job, run.group, run.first.reported)
-            )
+            check_at = self.now + EXTERNAL_RUN_RETENTION_NS
+            self.external_run_checks.append((check_at, run.job, run.group, run.first.reported))
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""

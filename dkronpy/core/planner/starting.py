@@ -7,22 +7,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, USER_TRIGGERS, Execution, Obstacle, Reason, State, Trigger
-from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.external_runs import decide_external_fire, is_reported
-from dkronpy.core.planner.missing_nodes import (
-    MAX_FIRES_AWAITING_NODE,
-    Blocker,
-    find_nodes,
-    give_up_waiting,
-    node_wait_deadline,
-    waiting_placeholder,
-)
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.placement.targeting import build_automatic_env
 from dkronpy.core.planner.results import count_missed
 from dkronpy.core.planner.run import Run
@@ -41,17 +34,15 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
     """Start the run of a decision. If it overlaps with other runs, its concurrency groups are full or it has no node,
     queue the run or record why it doesn't start."""
     job = decision.job
-    fire = decision.fire
-    trigger = decision.trigger
     group = decision.group
     if group is None:
         # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
-        group = scheduler.unused_run_id(job.name, max(fire, job.created))
+        group = scheduler.unused_run_id(job.name, max(decision.fire, job.created))
     template = Execution(
         job.name,
         group,
-        trigger=trigger,
-        fire=fire,
+        trigger=decision.trigger,
+        fire=decision.fire,
         decided=now,
         epoch=scheduler.epoch,
         env=with_defaults(job.parameters, decision.env),
@@ -62,34 +53,34 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
     )
     if job.shadow and decision.reason is not Reason.CANCELLED:
         _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, decision.reason))
-        return
-    if job.executor == EXTERNAL_EXECUTOR:
-        if trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, fire):
-            outcome = decide_external_fire(template, job, decision.reason, decision.obstacle, now)
+    elif job.is_external:
+        if decision.trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, decision.fire):
+            outcome = decide_external_fire(template, decision, now)
             if outcome.state.is_final:
                 _record_without_running(scheduler, step, outcome)
             else:
                 _add_run(scheduler, step, [outcome])
-        return
-    if decision.reason is not None:
+    elif decision.reason is not None:
         _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
-        return
-    if job.handover is not None and job.handover.elsewhere:
+    elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
-        return
+    else:
+        _start_or_queue(scheduler, step, job, template, now)
+
+
+def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: Execution, now: TimeNs) -> None:
+    trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
     blocker = find_blocker(scheduler, job, new=True)
-    if (
-        blocker is not None
-        and (refusal := _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)) is not None
-    ):
+    refusal = None if blocker is None else _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
+    if refusal is not None:
         _skip(scheduler, step, template, refusal)
     elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
-        since = fire if trigger is Trigger.SCHEDULE else now
-        until = node_wait_deadline(scheduler, job, missing, trigger, now, since=since)
+        since = template.fire if trigger is Trigger.SCHEDULE else now
+        until = missing_nodes.node_wait_deadline(scheduler, job, missing, trigger, now, since=since)
         if until > now:
-            _add_run(scheduler, step, [waiting_placeholder(template, missing, until)])
+            _add_run(scheduler, step, [missing_nodes.waiting_placeholder(template, missing, until)])
         else:
             _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
@@ -98,8 +89,8 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
         _skip(scheduler, step, template, missing)
     else:
         launch_run(scheduler, step, job, template, nodes)
-        if now - fire > job.grace and trigger is Trigger.SCHEDULE:
-            state = scheduler.observer.on_started_late(scheduler.state(job.name), job, fire, group)
+        if now - template.fire > job.grace and trigger is Trigger.SCHEDULE:
+            state = scheduler.observer.on_started_late(scheduler.state(job.name), job, template.fire, template.group)
             step.set_state(scheduler.states, job.name, state)
 
 
@@ -127,8 +118,7 @@ def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, re
     if missing is not None and missing.absent_nodes and (matches := scheduler.candidates.for_job(job)).alive:
         # These nodes are alive but not yet connected to a new leader. A real run would have waited for them.
         nodes = matches.alive[: matches.limit]
-        missing = None
-    if missing is not None:
+    elif missing is not None:
         return Blocker(Reason.SHADOW, Obstacle(otherwise=missing.reason))
     return Blocker(Reason.SHADOW, Obstacle(nodes=tuple(nodes)))
 
@@ -144,10 +134,9 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
         return Blocker(reason, Obstacle(ahead=waiting[0]))
     if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
         return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
-    if job.concurrency_groups:
-        names = job.concurrency_groups
-        if queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs)):
-            return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
+    names = job.concurrency_groups
+    if names and (queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs))):
+        return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
     return None
 
 
@@ -156,8 +145,7 @@ def _queue_refusal(
 ) -> Blocker | None:
     """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
     `no_node`, the catch-up policy decides which fires wait."""
-    waiting = scheduler.queue.by_job.get(job.name, ())
-    queued = len(waiting)
+    queued = len(scheduler.queue.by_job.get(job.name, ()))
     awaits_node = no_node and trigger is Trigger.SCHEDULE and blocker.reason is Reason.NO_TARGET
     if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
         return None  # This fire replaces the one that waits.
@@ -167,11 +155,11 @@ def _queue_refusal(
     max_queued = max(job.queue_limit, MAX_FIRES_AWAITING_NODE) if waits_for_node else job.queue_limit
     if job.concurrency is Concurrency.ALLOW and queued >= max_queued:
         # Fires and users' triggers are counted separately, so that neither can keep the other out of the queue.
-        fires = sum(scheduler.runs.placeholder(job.name, group).trigger in FIRE_TRIGGERS for group in waiting)
+        fires = sum(run.trigger in FIRE_TRIGGERS for run in scheduler.runs.queued(job.name))
         if trigger in FIRE_TRIGGERS:
             queued = fires
         else:
-            queued = queued - fires
+            queued -= fires
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
         case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _runs_only_backfills(scheduler, job):
@@ -196,10 +184,9 @@ def _runs_only_backfills(scheduler: SchedulerState, job: Job) -> bool:
 
 
 def launch_run(scheduler: SchedulerState, step: Step, job: Job, template: Execution, nodes: list[str]) -> None:
-    """Start an execution on each of these nodes."""
     concurrency_group = scheduler.queue.find_free_group(job.concurrency_groups) or ""
     executions = [
-        msgspec.structs.replace(
+        replace(
             template,
             attempt=1,
             node=node,
@@ -227,7 +214,7 @@ def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: B
 
 
 def _record_without_running(scheduler: SchedulerState, step: Step, result: Execution) -> None:
-    result = msgspec.structs.replace(result, env={})
+    result = replace(result, env={})
     _add_run(scheduler, step, [result])
     step.decided.append(result)
     step.results.append((result, None))
@@ -250,15 +237,5 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
     """Add the dispatch for an execution to the step. The leader sends it after the commit."""
     env = build_automatic_env(job, execution, scheduler.states.get(job.name), scheduler.epoch)
     env.update(scheduler.env)
-    message = Dispatch(
-        execution.job,
-        execution.group,
-        execution.attempt,
-        execution.node,
-        job.executor,
-        job.executor_config,
-        env,
-        execution.env,
-        job.processors != {},
-    )
+    message = Dispatch(*execution.key, job.executor, job.executor_config, env, execution.env, bool(job.processors))
     step.dispatches.append(PendingDispatch(message, execution.spool))

@@ -164,16 +164,10 @@ class Step:
     @property
     def is_empty(self) -> bool:
         """Whether there is nothing to commit and nothing to do."""
-        effects = (
-            self.dispatches
-            or self.kills
-            or self.results
-            or self.late_reports
-            or self.finished_ephemeral_jobs
-            or self.purge
-        )
-        return not (self.changes or effects or self.cursor)
+        has_messages = self.dispatches or self.kills or self.results or self.late_reports
+        return not (self.changes or self.cursor or has_messages or self.finished_ephemeral_jobs or self.purge)
 
+    # Callers ask for as many changes as their decision usually makes: the run, the job's state, a handled request, …
     def has_room(self, changes: int, run: Run | None = None) -> bool:
         """Return whether the step can take a decision that changes this number of records. The byte limit does not
         apply to the `run` that has filled the step, because a run's record has a limit of its own."""

@@ -5,6 +5,7 @@ Each role that covers only some jobs stands for a team."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import product
 
 from dkronpy.core.model.auth.roles import Access, Permission, Refusal, Role, matches_any
 from dkronpy.core.model.job import Job
@@ -16,8 +17,6 @@ RoutedChannelsLookup = Callable[[Job], Iterable[str]]
 
 
 class Teams:
-    """The teams that a cluster's roles stand for."""
-
     def __init__(self, roles: Iterable[Role] = ()) -> None:
         self._roles = sorted((role for role in roles if not role.covers_all_jobs), key=lambda role: role.name)
         self._team_patterns = [pattern for role in self._roles for pattern in role.team_patterns]
@@ -42,22 +41,18 @@ class Teams:
 
     # ---- Writing a job.
 
-    def refusals(
-        self, access: Access, old: Job | None, new: Job, routed_channels: RoutedChannelsLookup
-    ) -> Sequence[Refusal]:
+    def refusals(self, access: Access, old: Job | None, new: Job, routed: RoutedChannelsLookup) -> Sequence[Refusal]:
         """Return a refusal for each channel and concurrency group that the caller may not add to a job. The job may
         keep the ones that it already has. `old` is None for a new job."""
         roles = (role for role in access.roles if role.grants(Permission.EDIT) and role.covers(new.name, new))
-        return min(([*self._refusals(role, old, new, routed_channels)] for role in roles), key=len, default=())
+        return min(([*self._refusals(role, old, new, routed)] for role in roles), key=len, default=())
 
-    def _refusals(
-        self, role: Role, old: Job | None, new: Job, routed_channels: RoutedChannelsLookup
-    ) -> Iterator[Refusal]:
-        existing = () if old is None else (*old.notify.channels, *routed_channels(old))
+    def _refusals(self, role: Role, old: Job | None, new: Job, routed: RoutedChannelsLookup) -> Iterator[Refusal]:
+        existing = () if old is None else (*old.notify.channels, *routed(old))
         for field, name in new.notify.channel_fields:
             if name not in existing and not self.may_notify(role, name):
                 yield field, _refusal_message(role, "channels", role.channels, name, "channel")
-        if any(name not in existing and not self.may_notify(role, name) for name in routed_channels(new)):
+        if any(name not in existing and not self.may_notify(role, name) for name in routed(new)):
             reason = f"the job would fit a rule of a channel that role {role.name!r} may not use"
             yield "notify.to", f"is missing, so {reason}: name the job's channels"
         for index, name in enumerate(new.concurrency_groups):
@@ -80,8 +75,6 @@ def may_run_on(role: Role, node: Member) -> bool:
     )
     if not (tagged and role.users and node.limits is not None and node.limits.users):
         return tagged
-    role_users = [pattern.partition(":")[0] for pattern in role.users]
-    allowed = node.limits.users
-    return any(matches_any(name, allowed) for name in role_users) or any(
-        matches_any(name, role_users) for name in allowed
-    )
+    pairs = product((pattern.partition(":")[0] for pattern in role.users), node.limits.users)
+    # Both sides are patterns, so either may be the more general one.
+    return any(matches_any(user, [allowed]) or matches_any(allowed, [user]) for user, allowed in pairs)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import JobState, JobStatus
@@ -45,7 +46,7 @@ def start_triggers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         elif record.is_planned and record.at > now and name in scheduler.jobs:
             heapq.heappush(scheduler.later_triggers, (record.at, name, group))
         else:
-            _consume_trigger(scheduler, step, name, group, record, now)
+            _consume_trigger(scheduler, step, name, group, now)
     scheduler.new_triggers.extendleft(reversed(postponed))
 
 
@@ -58,38 +59,23 @@ def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now
         return True
     if name not in scheduler.jobs and scheduler.awaits_edit(name, record.at):
         return False
-    _consume_trigger(scheduler, step, name, group, record, now, Reason.CANCELLED, scheduler.kills[key])
+    _consume_trigger(scheduler, step, name, group, now, scheduler.kills[key])
     return True
 
 
 def _consume_trigger(
-    scheduler: SchedulerState,
-    step: Step,
-    name: str,
-    group: int,
-    record: TriggerRecord,
-    now: TimeNs,
-    reason: Reason | None = None,
-    cancelled_by: str = "",
+    scheduler: SchedulerState, step: Step, name: str, group: int, now: TimeNs, cancelled_by: str | None = None
 ) -> None:
-    del scheduler.triggers[name, group]
+    record = scheduler.triggers.pop((name, group))
     if (name, group) in step.triggers:  # This step added the trigger, so the store will never echo it.
         scheduler.own_triggers.discard((name, group))
     step.triggers[name, group] = None
     job = scheduler.jobs.get(name)
     if job is None or record.requested_at < job.created:
         return  # The job was deleted with its history.
-    decision = Decision(
-        job,
-        record.at,
-        record.kind,
-        reason or _skip_reason(scheduler, job, record, now),
-        group=group,
-        env=record.env,
-        origin=record.origin,
-        cancelled_by=cancelled_by,
-    )
-    apply_decision(scheduler, step, decision, now)
+    decision = Decision(job, record.at, record.kind, group=group, env=record.env, origin=record.origin)
+    reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED
+    apply_decision(scheduler, step, replace(decision, reason=reason, cancelled_by=cancelled_by or ""), now)
 
 
 def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now: TimeNs) -> Reason | None:
@@ -122,6 +108,7 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
 
 MAX_RUNS_PER_IMPORT: Final = 500
 """A job's statistics can hold the durations of several such requests."""
+_STATISTICS_FIELDS: Final = ("state", "fire", "started", "finished", "exit_code", "output_size", "reported")
 _MAX_IMPORT_BYTES: Final = 200_000
 """Every store accepts records of 350 kB."""
 
@@ -132,7 +119,7 @@ def split_import_requests(executions: Iterable[Execution]) -> Iterator[ImportedR
     batch: list[Execution] = []
     size = 0
     for execution in sorted({execution.key: execution for execution in executions}.values(), key=_import_position):
-        run = _strip_for_statistics(execution)
+        run = Execution(*execution.key, **{field: getattr(execution, field) for field in _STATISTICS_FIELDS})
         length = len(msgspec.json.encode(run))
         if batch and (len(batch) == MAX_RUNS_PER_IMPORT or size + length > _MAX_IMPORT_BYTES):
             yield ImportedRuns(tuple(batch))
@@ -144,23 +131,6 @@ def split_import_requests(executions: Iterable[Execution]) -> Iterator[ImportedR
         yield ImportedRuns(tuple(batch))
 
 
-def _strip_for_statistics(execution: Execution) -> Execution:
-    """Return the execution with only the fields that the statistics need."""
-    return Execution(
-        job=execution.job,
-        group=execution.group,
-        attempt=execution.attempt,
-        node=execution.node,
-        state=execution.state,
-        fire=execution.fire,
-        started=execution.started,
-        finished=execution.finished,
-        exit_code=execution.exit_code,
-        output_size=execution.output_size,
-        reported=execution.reported,
-    )
-
-
 def count_imported(scheduler: SchedulerState, step: Step) -> None:
     """Add the waiting imported runs to their jobs' statistics, while the step has room."""
     for name in list(scheduler.jobs_ready_for_import()):
@@ -169,9 +139,8 @@ def count_imported(scheduler: SchedulerState, step: Step) -> None:
         runs = scheduler.imported_runs.pop(name).executions
         step.handled_requests.add(("imported", name))
         if name in scheduler.jobs:
-            step.set_state(
-                scheduler.states, name, _count_new_runs(scheduler.state(name), runs, scheduler.digest_position(name))
-            )
+            state = _count_new_runs(scheduler.state(name), runs, scheduler.digest_position(name))
+            step.set_state(scheduler.states, name, state)
 
 
 def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: DigestPosition) -> JobState:
@@ -184,8 +153,8 @@ def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: Digest
     newest = max(new, key=lambda run: run.group)
     if newest.group > state.status_group:
         status = JobStatus.SUCCESS if newest.success else JobStatus.FAILED
-        state = msgspec.structs.replace(state, status=status, status_group=newest.group)
-    return msgspec.structs.replace(state, imported=_import_position(new[-1]))
+        state = replace(state, status=status, status_group=newest.group)
+    return replace(state, imported=_import_position(new[-1]))
 
 
 def _import_position(run: Execution) -> tuple[TimeNs, str]:

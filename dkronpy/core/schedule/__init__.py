@@ -7,17 +7,7 @@ from __future__ import annotations
 from dkronpy.core.schedule.base import Schedule, env_at, upcoming_fires
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.parser import parse
-from dkronpy.core.schedule.preview import ClockChangeEffect, FirePreview, describe_fire
+from dkronpy.core.schedule.preview import describe_fire
 from dkronpy.core.schedule.zones import local_zone
 
-__all__ = [
-    "ClockChangeEffect",
-    "FirePreview",
-    "Schedule",
-    "ScheduleError",
-    "describe_fire",
-    "env_at",
-    "local_zone",
-    "parse",
-    "upcoming_fires",
-]
+__all__ = ["Schedule", "ScheduleError", "describe_fire", "env_at", "local_zone", "parse", "upcoming_fires"]

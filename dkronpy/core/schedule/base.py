@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.schedule.zones import LAST_SECOND, Zone
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
@@ -17,29 +18,23 @@ class Schedule(Protocol):
     @property
     def zone(self) -> Zone:
         """The time zone that the schedule follows and in which its fires are shown."""
-        ...
 
     @property
     def grace(self) -> DurationNs | None:
         """How late a fire may still start, or None if the job's catch-up setting decides that."""
-        ...
 
     def next(self, after: TimeNs) -> TimeNs | None:
         """Return the first fire after ``after``; None if there is none before 2262, where 64-bit ns end."""
-        ...
 
     def count(self, after: TimeNs, until: TimeNs) -> int:
         """Return the number of fires in (``after``, ``until``]."""
-        ...
 
     @property
     def has_fast_count(self) -> bool:
         """Whether ``count`` is computed by arithmetic. Otherwise it steps through the fires, which can be slow."""
-        ...
 
     def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         """Return the basic schedules behind the fire at ``fire``. The first one is the one to show."""
-        ...
 
 
 class FireSource(msgspec.Struct, frozen=True, gc=False):
@@ -48,7 +43,6 @@ class FireSource(msgspec.Struct, frozen=True, gc=False):
     schedule: Schedule
     time: TimeNs
     env: Mapping[str, str] = {}
-    """Environment variables for the run."""
 
 
 class BasicSchedule(msgspec.Struct, frozen=True, gc=False):
@@ -196,13 +190,13 @@ class CombinedSchedule(msgspec.Struct, frozen=True):
             return self.parts[0].schedule.count(after, until)
         total = 0
         while (fire := self.next(after)) is not None and fire <= until:
-            total = total + 1
+            total += 1
             after = fire
         return total
 
     def sources(self, fire: TimeNs) -> Sequence[FireSource]:
         return [
-            msgspec.structs.replace(source, env={**source.env, **part.env})
+            replace(source, env={**source.env, **part.env})
             for part in self.parts
             if part.schedule.next(fire - 1) == fire
             for source in part.schedule.sources(fire)

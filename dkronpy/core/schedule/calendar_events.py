@@ -11,16 +11,11 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
+from dkronpy.core.schedule import ical_text
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.ical_text import (
-    IcalComponent,
-    IcalProperty,
-    IcalZoneResolver,
-    parse_components,
-    parse_iso_duration,
-    unescape_text,
-)
+from dkronpy.core.schedule.ical_text import IcalComponent, IcalProperty, IcalZoneResolver
 from dkronpy.core.schedule.icalendar import IcalTime, combine_rules, parse_ical_time, with_dates
 from dkronpy.core.schedule.recurrence import MAX_SEARCH_STEPS, IcalSchedule, ShiftedIcalSchedule
 from dkronpy.core.schedule.spans import FixedSpans, RecurringSpans, TimeSpans, fixed_spans
@@ -32,8 +27,6 @@ MAX_RECURRING_EVENTS: Final = 500
 
 
 class CalendarEvent(msgspec.Struct, frozen=True):
-    """An event and the times that it covers."""
-
     summary: str
     spans: tuple[FixedSpans | RecurringSpans, ...]
 
@@ -57,7 +50,7 @@ def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> Cal
 
     Cancelled events and free time (events marked transparent) cover nothing. Free whole days only count if the file
     would otherwise cover nothing, because files of public holidays consist of them. Raises ScheduleError."""
-    root = parse_components(text)
+    root = ical_text.parse_components(text)
     parents = list(_event_containers(root))
     zones = IcalZoneResolver(part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
     events = [(parent, part) for parent in parents for part in parent.components if part.name == "VEVENT"]
@@ -75,9 +68,9 @@ def parse_events(text: str, zone: Zone, *, zone_is_explicit: bool = True) -> Cal
     active = [entry for entry in entries if not entry.cancelled]
     free_days = [entry for entry in active if entry.free and entry.whole_days]
     covering = _build_events((entry for entry in active if not entry.free), overrides)
-    return (
-        CalendarEvents(covering, len(free_days)) if covering else CalendarEvents(_build_events(free_days, overrides), 0)
-    )
+    if covering:
+        return CalendarEvents(covering, len(free_days))
+    return CalendarEvents(_build_events(free_days, overrides), 0)
 
 
 def _event_containers(component: IcalComponent) -> Iterator[IcalComponent]:
@@ -105,7 +98,7 @@ def _build_events(entries: Iterable[_VEvent], overrides: Mapping[str, list[_VEve
     recurring = 0
     for entry in entries:
         try:
-            spans = entry.spans(overrides.get(entry.uid, []))
+            spans = entry.spans([] if entry.replaces else overrides.get(entry.uid, []))
         except ScheduleError as error:
             location = f"line {entry.part.line}" + (f", {entry.summary[:60]!r}" if entry.summary else "")
             raise ScheduleError(f"event {entry.number}: {error} ({location})", "icalendar") from error
@@ -123,7 +116,7 @@ class _VEvent:
     def __init__(self, number: int, part: IcalComponent, zones: IcalZoneResolver, zone: Zone, floating: str) -> None:
         self.number: Final = number
         self.part: Final = part
-        self.summary: Final = unescape_text(part.value("SUMMARY"))
+        self.summary: Final = ical_text.unescape_text(part.value("SUMMARY"))
         self.uid: Final = part.value("UID")
         self.replaces: Final = part.value("RECURRENCE-ID") if self.uid else ""
         self.applies_to_future: Final = any(line.parameter("RANGE") for line in part.get_all("RECURRENCE-ID"))
@@ -143,20 +136,14 @@ class _VEvent:
         start = self.start()
         length = self.length()
         zone = start.zone or self._zone
-        replaced = [
-            (_occurrence_time(moment, start, zone), override)
-            for override in overrides
-            if not self.replaces
-            for moment in override._moments("RECURRENCE-ID")
-        ]
+        occurrences = ((each, moment) for each in overrides for moment in each._moments("RECURRENCE-ID"))
+        replaced = [(_occurrence_time(moment, start, zone), override) for override, moment in occurrences]
         removed = [_occurrence_time(moment, start, zone) for moment in self._moments("EXDATE")]
         rule = with_dates(self._rule(start, zone), (), [*removed, *(moment for moment, _ in replaced)])
         dates = [(start.to_local(zone), length)]
         dates += [(moment.to_local(zone), own_length or length) for moment, own_length in self._dates(zone)]
         series: list[tuple[IcalSchedule, _EventLength]] = []
-        range_overrides = [
-            (moment.to_local(zone), override) for moment, override in replaced if override.applies_to_future
-        ]
+        range_overrides = [(moment.to_local(zone), each) for moment, each in replaced if each.applies_to_future]
         # An override of "this and all future" occurrences splits the series. Cut the rule at each, the latest first.
         for since, override in sorted(range_overrides, key=itemgetter(0), reverse=True):
             if override._rules() or override.part.get_all("RDATE"):  # The override brings its own dates.
@@ -165,8 +152,8 @@ class _VEvent:
                 shift = override.start().to_local(zone) - since
                 shifted = ShiftedIcalSchedule(**msgspec.structs.asdict(rule), since=since, shift=shift)
                 series.append((shifted, override.length()))
-            truncated = tuple(msgspec.structs.replace(each, until=min(each.until, since - 1)) for each in rule.rules)
-            rule = msgspec.structs.replace(rule, rules=truncated)
+            truncated = tuple(replace(each, until=min(each.until, since - 1)) for each in rule.rules)
+            rule = replace(rule, rules=truncated)
         series.append((rule, length))
         one_off = fixed_spans(
             (begin * SECOND, end * SECOND)
@@ -199,7 +186,6 @@ class _VEvent:
         return length if length.seconds or not start.whole_day else _EventLength(DAY_SECONDS, True)
 
     def _rule(self, start: IcalTime, zone: Zone) -> IcalSchedule:
-        """Return when the event recurs by its rules."""
         rules = self._rules()
         rule = combine_rules(rules, start.local, zone)
         # A search that finds nothing although a rule has no end date has hit the limit on its steps.
@@ -228,7 +214,7 @@ class _VEvent:
         if moment.zone is not None or not name:
             return moment
         try:
-            return msgspec.structs.replace(moment, zone=self._zones.find(name))
+            return replace(moment, zone=self._zones.find(name))
         except ScheduleError:
             # Days have no time zone in the standard, and midnight stands for a day here.
             if moment.whole_day or (line.name in ("RECURRENCE-ID", "EXDATE") and moment.local % DAY_SECONDS == 0):
@@ -273,7 +259,7 @@ def _length_between(name: str, start: IcalTime, end: IcalTime, zone: Zone) -> _E
 
 
 def _parse_length(name: str, text: str) -> _EventLength:
-    seconds = parse_iso_duration(text.upper().removeprefix("+"))
+    seconds = ical_text.parse_iso_duration(text.upper().removeprefix("+"))
     if seconds is None:
         raise ScheduleError(f"{name} {text[:40]!r} is invalid: write one such as P1D or PT2H30M")
     return _EventLength(min(seconds, LAST_SECOND), "T" not in text.upper())

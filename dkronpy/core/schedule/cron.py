@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import functools
-import itertools
 import re
 from datetime import date
+from itertools import pairwise
 from typing import Final
 
 import msgspec
@@ -43,8 +43,7 @@ WEEKDAY_FIELD: Final = CronField("day of week", 0, 7, 4, 7, "SUN MON TUE WED THU
 CRON_FIELDS: Final = (SECOND_FIELD, MINUTE_FIELD, HOUR_FIELD, DAY_OF_MONTH_FIELD, MONTH_FIELD, WEEKDAY_FIELD)
 
 _ITEM_PATTERN: Final = re.compile(r"(\*|\d{1,4}|[A-Z]{3})(?:-(\d{1,4}|[A-Z]{3}))?(?:/(\d{1,4}))?")
-_NTH_PATTERN: Final = re.compile(r"(\d|[A-Z]{3})#(\d)")
-_LAST_WEEKDAY_PATTERN: Final = re.compile(r"(\d)L|L(\d)")
+_NTH_WEEKDAY_PATTERN: Final = re.compile(r"(\d|[A-Z]{3})#\d|(\d)L|L(\d)")
 
 
 class CronValues(msgspec.Struct, frozen=True, gc=False):
@@ -62,8 +61,7 @@ class CronValues(msgspec.Struct, frozen=True, gc=False):
 def expand_field(text: str, field: CronField) -> CronValues:
     """Parse a list of values, names, ranges and steps, ``*`` or ``?``, ``L``, ``5L``, ``1#2``.
 
-    croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError.
-    """
+    croniter expands each item. Items that it accepts but misreads are rejected first. Raises ScheduleError."""
     mask = 0
     last = False
     nth = list[tuple[int, int]]()
@@ -71,10 +69,8 @@ def expand_field(text: str, field: CronField) -> CronValues:
     for item in text.split(","):
         if field is DAY_OF_MONTH_FIELD and item == "L":
             last = True
-        elif field is WEEKDAY_FIELD and (
-            match := _NTH_PATTERN.fullmatch(item) or _LAST_WEEKDAY_PATTERN.fullmatch(item)
-        ):
-            weekday = parse_field_value(field, match[1] or match[2]) % 7
+        elif field is WEEKDAY_FIELD and (match := _NTH_WEEKDAY_PATTERN.fullmatch(item)):
+            weekday = parse_field_value(field, match[1] or match[2] or match[3]) % 7
             number = LAST_IN_MONTH if "L" in item[:2] else int(item[-1])
             if number > 5 or "#0" in item:
                 raise invalid_item_error(field, item, "a month has at most five of each weekday: write #1 to #5")
@@ -145,7 +141,6 @@ def _format_values(field: CronField, values: range, *, named: bool) -> str:
 
 
 def _expand_with_croniter(field: CronField, item: str) -> list[int]:
-    """Return the values of a valid item."""
     columns = ["*"] * len(CRON_FIELDS)
     columns[field.croniter_index] = item
     values = croniter.expand(" ".join(columns))[0][field.croniter_index]
@@ -160,9 +155,8 @@ def parse_field_value(field: CronField, text: str) -> int:
     if not text.isdecimal():
         raise invalid_item_error(field, text, _explain_invalid(text))
     if not field.low <= int(text) <= field.high:
-        raise invalid_item_error(
-            field, text, "midnight is 0" if field is HOUR_FIELD and text == "24" else "it is out of range"
-        )
+        problem = "midnight is 0" if field is HOUR_FIELD and text == "24" else "it is out of range"
+        raise invalid_item_error(field, text, problem)
     return int(text)
 
 
@@ -200,9 +194,7 @@ _FIRST_DAYS: Final = tuple(
     date(_FIRST_YEAR + month // 12, month % 12 + 1, 1).toordinal() - EPOCH_ORDINAL for month in range(400 * 12 + 1)
 )
 """The first day of each month, in days since the epoch."""
-_MONTH_SHAPES: Final = bytes(
-    (first + 4) % 7 * 4 + after - first - 28 for first, after in itertools.pairwise(_FIRST_DAYS)
-)
+_MONTH_SHAPES: Final = bytes((first + 4) % 7 * 4 + after - first - 28 for first, after in pairwise(_FIRST_DAYS))
 """The shape of each month: 4 · first weekday (Sunday is 0) + length - 28."""
 
 
@@ -214,7 +206,6 @@ class CronDays(msgspec.Struct, frozen=True, gc=False):
     day_masks: tuple[int, ...]
     """For each shape a mask, in which bit d stands for day d."""
     has_every_day: bool
-    """Whether the set has all days."""
 
     def next(self, day: int) -> int:
         """Return the first day of the set at or after ``day``; the first day after the 400 years if there is none."""
@@ -243,7 +234,7 @@ class CronDays(msgspec.Struct, frozen=True, gc=False):
                 days = self.day_masks[_MONTH_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
                 total += (days & ((1 << min(after, end) - first) - 1)).bit_count()
             first = after
-            month = month + 1
+            month += 1
         return total
 
 
@@ -256,16 +247,14 @@ def matching_days(day: CronValues, month: CronValues, weekday: CronValues) -> Cr
     """Return the days that match the three fields; None if there are none.
 
     As in Debian's cron, a day must match both day fields if one of them starts with a star, such as ``*/2``; otherwise
-    one of them is enough.
-    """
+    one of them is enough."""
+    needs_both = day.starts_with_star or weekday.starts_with_star
     shapes: list[int] = []
     for first in range(7):
         for length in range(28, 32):
             in_month = day.mask & ((2 << length) - 1) | (day.includes_last_day << length)
             in_week = _weekday_mask(weekday, first, length)
-            shapes.append(
-                in_month & in_week if day.starts_with_star or weekday.starts_with_star else in_month | in_week
-            )
+            shapes.append(in_month & in_week if needs_both else in_month | in_week)
     months = _month_table(month.mask, bytes(map(bool, shapes)))
     if 1 not in months:
         return None

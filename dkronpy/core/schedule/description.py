@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
+from contextlib import suppress
 from typing import Final
 
 from cron_descriptor import ExpressionDescriptor, FormatError, MissingFieldError, Options
@@ -13,15 +14,6 @@ from dkronpy.core.schedule.parser import parse_interval, resolve_cron_fields
 from dkronpy.core.schedule.zone_names import join_with_or
 from dkronpy.core.values.units import format_duration
 
-_FREQUENCY_UNITS: Final = {
-    "YEARLY": "year",
-    "MONTHLY": "month",
-    "WEEKLY": "week",
-    "DAILY": "day",
-    "HOURLY": "hour",
-    "MINUTELY": "minute",
-    "SECONDLY": "second",
-}
 _RULE_PART_TEMPLATES: Final = {
     "BYMONTH": "in month {}",
     "BYWEEKNO": "in week {}",
@@ -67,10 +59,8 @@ def _describe_cron(fields: tuple[str, ...]) -> str:
     expression = " ".join(fields)
     # cron-descriptor misreads lists with these items.
     if not any("," in field and re.search(r"L|#", field) for field in (day, weekday)):
-        try:
+        with suppress(FormatError, MissingFieldError):
             return ExpressionDescriptor(expression, _descriptor_options()).get_description()
-        except (FormatError, MissingFieldError):
-            pass
     return f"When second, minute, hour, day of month, month and day of week are {expression}"
 
 
@@ -88,10 +78,9 @@ def _describe_rules(text: str) -> str:
     for line in lines:
         if line.startswith("RRULE:"):
             parts = dict(part.split("=", 1) for part in line[6:].rstrip(";").split(";"))
-            unit = _FREQUENCY_UNITS[parts["FREQ"]]
+            unit = "day" if parts["FREQ"] == "DAILY" else parts["FREQ"].lower().removesuffix("ly")
             interval = int(parts.get("INTERVAL", "1"))
-            every = f"every {unit}" if interval == 1 else f"every {interval} {unit}s"
-            clauses = [every]
+            clauses = [f"every {unit}" if interval == 1 else f"every {interval} {unit}s"]
             for key, template in _RULE_PART_TEMPLATES.items():
                 if key in parts:
                     clauses.append(template.format(join_with_or(parts[key].split(","))))

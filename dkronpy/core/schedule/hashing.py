@@ -22,13 +22,13 @@ _WEEKDAY_NAMES: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday",
 def hash_in_range(job: str, salt: str, size: int) -> int:
     """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``salt``
     (at most 16 characters) are independent."""
-    digest = hashlib.blake2b(_encode_name(job), digest_size=8, person=salt.encode()).digest()
+    digest = hashlib.blake2b(job.encode(errors="surrogatepass"), digest_size=8, person=salt.encode()).digest()
     return int.from_bytes(digest, "big") % size
 
 
 def dsari_crc(job: str) -> int:
     """Return the checksum of a job's name from which dsari derives all hashed values."""
-    return zlib.crc32(_encode_name(job))
+    return zlib.crc32(job.encode(errors="surrogatepass"))
 
 
 def weekday_change_note(schedule: str, job: str) -> str:
@@ -55,8 +55,7 @@ def resolve_hashed_fields(texts: Sequence[str], job: str, hash: HashMethod) -> t
     """Replace the parts of the six fields (seconds first) that depend on the job with values.
 
     ``hash`` selects how ``H`` and ``R`` are derived. As in Dkron, ``~`` is the sum of the name's code points modulo 60,
-    60, 24, 28, 12 and 7. Raises ScheduleError.
-    """
+    60, 24, 28, 12 and 7. Raises ScheduleError."""
     total = sum(map(ord, job))
     resolved: list[str] = []
     for text, field in zip(texts, CRON_FIELDS, strict=True):
@@ -87,22 +86,13 @@ def _resolve_item(item: str, field: CronField, job: str, hash: HashMethod) -> st
         low = start
         high = end
     if kind == "H" and hash is HashMethod.DSARI:
-        value = _dsari_value(
-            field, dsari_crc(job) >> field.croniter_index, low, high, int(step or 0), ranged=first is not None
-        )
+        # These are dsari's quirks: all fields use the same bits, and `H/n` picks from one start value too many.
+        hashed = dsari_crc(job) >> field.croniter_index
+        if step:
+            value = hashed % (int(step) - field.low + 1) + field.low + (low if first else 0)
+        else:
+            value = hashed % (high - low + 1) + low
     else:
         span = high - low + 1 if first else field.modulus
         value = low + hash_in_range(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
     return f"{value}-{max(value, high)}/{step}" if step else str(value)
-
-
-def _dsari_value(field: CronField, hashed: int, low: int, high: int, step: int, *, ranged: bool) -> int:
-    """Return the value that dsari uses, with its quirks: all fields use the same bits, and ``H/n`` picks from one start
-    value too many. ``ranged`` says whether the item has an explicit range, as in ``H(1-5)``."""
-    if step:
-        return hashed % (step - field.low + 1) + field.low + (low if ranged else 0)
-    return hashed % (high - low + 1) + low
-
-
-def _encode_name(job: str) -> bytes:
-    return job.encode(errors="surrogatepass")

@@ -6,6 +6,7 @@ import re
 import struct
 import textwrap
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from io import BytesIO
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -35,7 +36,7 @@ def parse_iso_duration(text: str) -> int | None:
 
 # ---- The text of iCalendar files (RFC 5545): components such as VEVENT, with their properties.
 
-MAX_COMPONENT_DEPTH: Final = 20
+MAX_NESTING_DEPTH: Final = 20
 _LINE_END_PATTERN: Final = re.compile(r"\r\n?|\n")
 _PROPERTY_PATTERN: Final = re.compile(r'([^\s;:"]++)\s*+((?:;(?:"[^"]*+"|[^":])*+)?+):(.*+)', re.DOTALL)
 _TIME_PROPERTY_PATTERN: Final = re.compile(
@@ -82,7 +83,6 @@ class IcalComponent(msgspec.Struct):
     components: list[IcalComponent] = []
 
     def get_all(self, name: str) -> Sequence[IcalProperty]:
-        """Return the properties with this name."""
         return self.properties.get(name, ())
 
     def value(self, name: str) -> str:
@@ -110,9 +110,9 @@ def parse_components(text: str) -> IcalComponent:
         name = match[1].upper()
         value = match[3].strip()
         if name == "BEGIN":
-            if len(path) > MAX_COMPONENT_DEPTH:
+            if len(path) > MAX_NESTING_DEPTH:
                 raise ScheduleError(
-                    f"line {number}: components are nested deeper than {MAX_COMPONENT_DEPTH}", "icalendar"
+                    f"line {number}: components are nested deeper than {MAX_NESTING_DEPTH}", "icalendar"
                 )
             component = IcalComponent(value.upper(), number)
             path[-1].components.append(component)
@@ -184,12 +184,12 @@ class IcalZoneResolver:
     ``/mozilla.org/20050126_1/``. Any other name means what the file defines, else what it means in Windows."""
 
     def __init__(self, definitions: Iterator[IcalComponent]) -> None:
-        self._definitions: Final = {_normalize_name(part.value("TZID")): part for part in definitions}
+        self._definitions: Final = {unescape_text(part.value("TZID")): part for part in definitions}
         self._cache: Final[dict[str, Zone]] = {}
 
     def find(self, name: str) -> Zone:
         """Return the zone. Raises ScheduleError if it is neither known nor defined, or the definition is invalid."""
-        key = _normalize_name(name)
+        key = unescape_text(name.strip())
         if key not in self._cache:
             self._cache[key] = self._find(key)
         return self._cache[key]
@@ -197,22 +197,15 @@ class IcalZoneResolver:
     def _find(self, name: str) -> Zone:
         path = name.split("/")
         for city in ("/".join(path[-3:]), "/".join(path[-2:])) if len(path) > 1 else ():
-            try:
+            with suppress(ScheduleError):
                 return get_zone(city)
-            except ScheduleError:
-                continue
         if name in self._definitions:
             return _parse_vtimezone(name, self._definitions[name])
         try:
             return get_zone(windows_zone(name) or name)
         except ScheduleError:
-            raise ScheduleError(
-                f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it: {suggest_zone_name(name[:64])}"
-            ) from None
-
-
-def _normalize_name(name: str) -> str:
-    return unescape_text(name.strip())
+            problem = f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it"
+            raise ScheduleError(f"{problem}: {suggest_zone_name(name[:64])}") from None
 
 
 def _parse_vtimezone(name: str, definition: IcalComponent) -> Zone:

@@ -12,6 +12,7 @@ from datetime import date, datetime
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.cron import CRON_FIELDS
@@ -61,7 +62,6 @@ class IcalTime(msgspec.Struct, frozen=True, gc=False):
 
 
 def is_icalendar(text: str) -> bool:
-    """Return whether a schedule is written as iCalendar lines."""
     return _LINE_PATTERN.match(text) is not None
 
 
@@ -77,9 +77,8 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
         match = _LINE_PATTERN.fullmatch(line)
         if match is None:
             raise ScheduleError(f"{line[:40]!r} is not allowed: write DTSTART, RRULE, RDATE or EXDATE lines")
-        name = match[1].upper()
-        parameters = match[2]
-        value = match[3]
+        name, parameters, value = match.groups()
+        name = name.upper()
         if name == "RRULE":
             if parameters:
                 raise ScheduleError(f"RRULE has no parameters: remove {parameters!r}")
@@ -96,14 +95,11 @@ def parse_icalendar(text: str, timezone: Zone, job: str, hash: HashMethod) -> Ic
         timezone = starts[0].zone
     if not rules:
         added += starts
-    rule = combine_rules(
-        rules, starts[0].local if starts else default_start(job, hash), timezone, has_dtstart=bool(starts)
-    )
-    rule = with_dates(rule, added, removed)
+    start = starts[0].local if starts else default_start(job, hash)
+    rule = with_dates(combine_rules(rules, start, timezone, has_dtstart=bool(starts)), added, removed)
     if rule.next_local(0) >= LAST_SECOND:
-        raise ScheduleError(
-            f"the schedule never fires: nothing matches within {MAX_SEARCH_STEPS:,} steps of {text[:80]!r}"
-        )
+        problem = f"nothing matches within {MAX_SEARCH_STEPS:,} steps of {text[:80]!r}"
+        raise ScheduleError(f"the schedule never fires: {problem}")
     return rule
 
 
@@ -117,7 +113,7 @@ def combine_rules(rules: Sequence[str], start: int, timezone: Zone, *, has_dtsta
 
 def with_dates(rule: IcalSchedule, added: Iterable[IcalTime], removed: Sequence[IcalTime]) -> IcalSchedule:
     """Return the rule with more dates, and without the removed ones. A removed day means all its times."""
-    return msgspec.structs.replace(
+    return replace(
         rule,
         dates=tuple(sorted({moment.to_local(rule.zone) for moment in added})),
         removed=frozenset(moment.to_local(rule.zone) for moment in removed if not moment.whole_day),
@@ -128,15 +124,11 @@ def with_dates(rule: IcalSchedule, added: Iterable[IcalTime], removed: Sequence[
 def default_start(job: str, hash: HashMethod) -> int:
     """Return the start of a rule without DTSTART: a second from 1970 to 1997, derived from the job's name.
 
-    The time of day is that of the cron schedule ``H H H * * *``, or for jobs from dsari the name's checksum.
-    """
-    second, minute, hour, day, month, _ = (
-        hash_in_range(job, f"H {field.name}", field.modulus) for field in CRON_FIELDS
-    )
+    The time of day is that of the cron schedule ``H H H * * *``, or for jobs from dsari the name's checksum."""
+    second, minute, hour, day, month, _ = (hash_in_range(job, f"H {each.name}", each.modulus) for each in CRON_FIELDS)
     days = date(1970 + hash_in_range(job, "H year", 28), month + 1, day + 1).toordinal() - EPOCH_ORDINAL
-    return days * DAY_SECONDS + (
-        dsari_crc(job) % DAY_SECONDS if hash is HashMethod.DSARI else hour * 3600 + minute * 60 + second
-    )
+    time = dsari_crc(job) % DAY_SECONDS if hash is HashMethod.DSARI else hour * 3600 + minute * 60 + second
+    return days * DAY_SECONDS + time
 
 
 def _parse_zone_parameter(name: str, parameters: str) -> Zone | None:
@@ -158,9 +150,8 @@ def parse_ical_time(name: str, text: str, timezone: Zone | None = None, *, any_y
     the last second, and those before the year 400 move by 400 years, after which weekdays repeat."""
     match = _TIME_PATTERN.fullmatch(text.upper())
     if match is None:
-        raise ScheduleError(
-            f"{name}: {text[:40]!r} is not a time; write 20261224T180000, with Z for UTC, or a day as 20261224"
-        )
+        fix = "write 20261224T180000, with Z for UTC, or a day as 20261224"
+        raise ScheduleError(f"{name}: {text[:40]!r} is not a time; {fix}")
     year, month, day, hour, minute, second = (int(part or 0) for part in match.groups()[:6])
     try:
         moment = datetime(year, month, day, hour, minute, second)  # noqa: DTZ001 - the time zone comes later
@@ -184,32 +175,20 @@ def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) ->
         raise ScheduleError("RRULE: COUNT and UNTIL exclude each other: remove one")
     week_start = _parse_choice(parts, "WKST", _WEEKDAY_NAMES, 0)
     day_parts = _parse_day_parts(parts, frequency, start, week_start)
-    real_time = frequency >= Frequency.HOURLY
-    hour = start % DAY_SECONDS // 3600
-    minute = start % 3600 // 60
-    second = start % 60
-    rule = Recurrence(
-        frequency=frequency,
-        interval=interval,
-        start=start,
-        until=_parse_until(parts["UNTIL"], timezone, real_time=real_time)
-        if "UNTIL" in parts
-        else LAST_SECOND + DAY_SECONDS,
-        week_start=week_start,
-        days=None,
-        times=TimesOfDay(
-            _parse_mask(parts, "BYHOUR", hour if frequency < Frequency.HOURLY else None),
-            _parse_mask(parts, "BYMINUTE", minute if frequency < Frequency.MINUTELY else None),
-            _parse_mask(parts, "BYSECOND", second if frequency < Frequency.SECONDLY else None),
-        ),
-        positions=_parse_numbers(parts, "BYSETPOS"),
+    until = LAST_SECOND + DAY_SECONDS
+    if "UNTIL" in parts:
+        until = _parse_until(parts["UNTIL"], timezone, real_time=frequency >= Frequency.HOURLY)
+    times = TimesOfDay(
+        _parse_mask(parts, "BYHOUR", start % DAY_SECONDS // 3600 if frequency < Frequency.HOURLY else None),
+        _parse_mask(parts, "BYMINUTE", start % 3600 // 60 if frequency < Frequency.MINUTELY else None),
+        _parse_mask(parts, "BYSECOND", start % 60 if frequency < Frequency.SECONDLY else None),
     )
-    if day_parts is not None:
-        days = matching_year_days(day_parts)
-        if days is None:
-            raise ScheduleError(f"the schedule never fires: no day matches RRULE:{text[:80]}")
-        rule = msgspec.structs.replace(rule, days=days)
-    return rule if count is None else msgspec.structs.replace(rule, until=_nth_match(rule, count))
+    positions = _parse_numbers(parts, "BYSETPOS")
+    days = None if day_parts is None else matching_year_days(day_parts)
+    if day_parts is not None and days is None:
+        raise ScheduleError(f"the schedule never fires: no day matches RRULE:{text[:80]}")
+    rule = Recurrence(frequency, interval, start, until, week_start, days, times, positions)
+    return rule if count is None else replace(rule, until=_nth_match(rule, count))
 
 
 def _nth_match(rule: Recurrence, count: int) -> int:
@@ -228,7 +207,6 @@ def _nth_match(rule: Recurrence, count: int) -> int:
 
 
 def _split_parts(text: str) -> dict[str, str]:
-    """Return the parts of a rule by name."""
     parts: dict[str, str] = {}
     for part in text.upper().rstrip(";").split(";"):
         name, separator, value = part.partition("=")

@@ -125,12 +125,9 @@ class ClockSchedule(BasicSchedule, frozen=True, gc=False):
 
     def _fires_after_gap(self, span: OffsetSpan) -> bool:
         """Return whether the start of the span is a fire only because of a time in the gap before it."""
+        gap_start = span.previous_local_end
         start = span.start + span.offset
-        return (
-            span.previous_local_end < start
-            and self.next_local(span.previous_local_end) < start
-            and self.next_local(start) > start
-        )
+        return gap_start < start and self.next_local(gap_start) < start < self.next_local(start)
 
     def _next_by_elapsed_time(self, second: int) -> int:
         limit = min(second + _SEARCH_HORIZON_SECONDS, LAST_SECOND)
@@ -149,9 +146,9 @@ class ClockSchedule(BasicSchedule, frozen=True, gc=False):
     def _next_by_fixed_time(self, second: int) -> int:
         span = self.zone.span(second)
         # Don't match a repeated hour again, but at the start of a span include the gap before it.
-        earliest = (
-            max(second + span.offset, span.previous_local_end) if second > span.start else span.previous_local_end
-        )
+        earliest = span.previous_local_end
+        if second > span.start:
+            earliest = max(second + span.offset, earliest)
         local = self.next_local(earliest)
         if local >= span.end + span.offset:
             if local - span.offset >= LAST_SECOND:

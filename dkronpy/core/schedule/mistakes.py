@@ -122,9 +122,9 @@ def guess_intended_schedules(text: str) -> Iterator[tuple[str, str]]:
     yield from _from_extra_fields(text)
     text = re.sub(r"\bweekdays?\b", "mon-fri", text.lower())
     yield from _from_systemd(text)
-    if text.removeprefix("@").removeprefix("every ") == "mon-fri":
-        yield "0 0 * * MON-FRI", ""
     period = text.removeprefix("@").removeprefix("every ")
+    if period == "mon-fri":
+        yield "0 0 * * MON-FRI", ""
     with contextlib.suppress(ValueError):
         yield f"@every {format_duration(parse_duration_with_unit(period))}", ""
     yield f"@{text}", ""

@@ -10,15 +10,7 @@ from typing import Final
 
 from dkronpy.core.model.job import HashMethod
 from dkronpy.core.schedule.base import IntervalSchedule, ManualSchedule, OneTimeSchedule, Schedule, ShiftedSchedule
-from dkronpy.core.schedule.cron import (
-    CRON_FIELDS,
-    DAY_OF_MONTH_FIELD,
-    MONTH_FIELD,
-    WEEKDAY_FIELD,
-    CronSchedule,
-    expand_field,
-    matching_days,
-)
+from dkronpy.core.schedule.cron import CRON_FIELDS, CronSchedule, expand_field, matching_days
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.hashing import dsari_crc, resolve_hashed_fields
 from dkronpy.core.schedule.ical_text import parse_iso_duration
@@ -58,7 +50,7 @@ _HASHED_ITEM_PATTERN: Final = re.compile(r"~|(?<![A-Za-z])[HhRr](?![A-Za-z])")
 
 
 def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = HashMethod.INDEPENDENT) -> Schedule:
-    """Parse a schedule.
+    """Parse a schedule. Raises ScheduleError for any invalid text, and nothing else.
 
     Forms: five cron fields (minute, hour, day of month, month, day of week) or six with seconds first; ``@every 90s``;
     ``@at 2026-12-24T18:00:00+01:00``; ``@after 2026-12-24T18:00:00Z <PT2H`` (as ``@at``, but can start up to 2 h late);
@@ -68,11 +60,8 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: HashMethod = Ha
     A prefix ``TZ=Area/City`` or ``CRON_TZ=Area/City`` overrides ``timezone``, which is an IANA name or "" for the
     default zone. ``H``, ``R`` and ``~`` are derived from the name ``job``.
 
-    With ``HashMethod.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have seconds
-    last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second.
-
-    Raises ScheduleError for any invalid text, and nothing else.
-    """
+    With ``HashMethod.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have
+    seconds last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second."""
     # Without the job's name in the cache key, jobs with the same schedule share one object.
     return _parse_cached(text, zone_or_default(timezone), job if _depends_on_job(text, hash) else "", hash)
 
@@ -89,8 +78,9 @@ def _parse_cached(text: str, timezone: Zone, job: str, hash: HashMethod) -> Sche
     text = text.strip()
     prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text[:MAX_SCHEDULE_CHARS])
     if prefix is not None:
+        text = text[prefix.end() :]
         try:
-            timezone, text = get_zone(prefix[1]), text[prefix.end() :]
+            timezone = get_zone(prefix[1])
         except ScheduleError as error:
             raise ScheduleError(str(error)) from error  # Blame the field `schedule`, not `timezone`.
     try:
@@ -121,7 +111,6 @@ def _suggest_fix(text: str, timezone: Zone, job: str, hash: HashMethod, prefix: 
 
 
 def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod) -> Schedule:
-    """Parse a schedule without ``TZ=``."""
     is_rule = is_icalendar(text)
     max_chars = MAX_ICALENDAR_RULE_CHARS if is_rule else MAX_SCHEDULE_CHARS
     if len(text) > max_chars:
@@ -133,13 +122,14 @@ def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: HashMethod)
         return _add_dsari_delay(schedule, job) if hash is HashMethod.DSARI else schedule
     words = text.split()
     if not words:
-        raise ScheduleError(
-            f"the schedule is empty: write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
-        )
+        fix = f"write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
+        raise ScheduleError(f"the schedule is empty: {fix}")
+    name = words[0].lower()
+    is_dsari_name = hash is HashMethod.DSARI and len(words) == 1 and name.replace("@", "@h-") in _HASHED_NAMES
+    if name.startswith("@") and not is_dsari_name:
+        return _parse_named(name, " ".join(words[1:]), timezone, job)
     if hash is HashMethod.DSARI:
-        return _parse_dsari(words, timezone, job)
-    if words[0].startswith("@"):
-        return _parse_named(words[0].lower(), " ".join(words[1:]), timezone, job)
+        return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, hash, "last"), job)
     return _parse_fields(["0", *words] if len(words) == 5 else words, timezone, job, hash, "first")
 
 
@@ -163,14 +153,6 @@ def resolve_cron_fields(text: str, job: str, hash: HashMethod) -> tuple[str, ...
     return resolve_hashed_fields(words, job, hash)
 
 
-def _parse_dsari(words: list[str], timezone: Zone, job: str) -> Schedule:
-    """Parse a schedule as dsari does."""
-    name = words[0].lower()
-    if name.startswith("@") and (len(words) > 1 or name.replace("@", "@h-") not in _HASHED_NAMES):
-        return _parse_named(name, " ".join(words[1:]), timezone, job)
-    return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, HashMethod.DSARI, "last"), job)
-
-
 def _dsari_fields(words: list[str]) -> list[str]:
     """Return the fields of a schedule of dsari, seconds first."""
     words = _HASHED_NAMES.get(words[0].lower().replace("@", "@h-"), "").split() or words
@@ -186,10 +168,8 @@ def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: HashMethod, 
     """Parse six fields, seconds first. ``seconds`` says where users write the seconds, for the error message."""
     if len(texts) != 6:
         number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
-        raise ScheduleError(
-            f"the schedule has {number}: write 5 (minute, hour, day of month, month, day of week),"
-            f" or 6 with seconds {seconds}"
-        )
+        fix = f"write 5 (minute, hour, day of month, month, day of week), or 6 with seconds {seconds}"
+        raise ScheduleError(f"the schedule has {number}: {fix}")
     is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
     return _build_cron(resolve_hashed_fields(texts, job, hash) if is_hashed else tuple(texts), timezone)
 
@@ -215,18 +195,13 @@ def _parse_named(name: str, rest: str, timezone: Zone, job: str) -> Schedule:
             return _build_cron(("0", *_CRON_NAMES[name].split()), timezone)
         case _ if name in _HASHED_NAMES:
             return _parse_fields(["H", *_HASHED_NAMES[name].split()], timezone, job, HashMethod.INDEPENDENT, "first")
+        case "@reboot":
+            fix = "use @manually, and trigger it from there"
+            raise ScheduleError(f"@reboot is not supported, as a job is not bound to one machine: {fix}")
         case _:
-            raise ScheduleError(_unknown_name_message(name))
-
-
-def _unknown_name_message(name: str) -> str:
-    if name == "@reboot":
-        return (
-            "@reboot is not supported, as a job is not bound to one machine: use @manually, and trigger it from there"
-        )
-    close = difflib.get_close_matches(name, _ALL_NAMES, n=1, cutoff=0.75)
-    hint = f"did you mean {close[0]}? " if close else ""
-    return f"unknown schedule {name[:64]!r}: {hint}Allowed: {', '.join(_ALL_NAMES)}"
+            close = difflib.get_close_matches(name, _ALL_NAMES, n=1, cutoff=0.75)
+            hint = f"did you mean {close[0]}? " if close else ""
+            raise ScheduleError(f"unknown schedule {name[:64]!r}: {hint}Allowed: {', '.join(_ALL_NAMES)}")
 
 
 @functools.lru_cache(maxsize=16384)
@@ -235,18 +210,10 @@ def _build_cron(texts: tuple[str, ...], timezone: Zone) -> CronSchedule:
     second, minute, hour, day, month, weekday = map(expand_field, texts, CRON_FIELDS)
     days = matching_days(day, month, weekday)
     if days is None:
-        _, _, _, *day_texts = texts
-        shown = ", ".join(
-            f"{field.name} {text!r}"
-            for field, text in zip((DAY_OF_MONTH_FIELD, MONTH_FIELD, WEEKDAY_FIELD), day_texts, strict=True)
-        )
+        shown = ", ".join(f"{field.name} {text!r}" for field, text in zip(CRON_FIELDS[3:], texts[3:], strict=True))
         raise ScheduleError(f"the schedule never fires: no day matches {shown}")
-    return CronSchedule(
-        minute.starts_with_star or hour.starts_with_star,
-        timezone,
-        days,
-        TimesOfDay(hour.mask, minute.mask, second.mask),
-    )
+    follows_elapsed_time = minute.starts_with_star or hour.starts_with_star
+    return CronSchedule(follows_elapsed_time, timezone, days, TimesOfDay(hour.mask, minute.mask, second.mask))
 
 
 def parse_interval(text: str) -> DurationNs:

@@ -61,10 +61,9 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             return None
         # Of hour, minute and second, the parts down to the frequency must allow every value, and the others only one.
         varying_parts = max(self.frequency - Frequency.DAILY, 0)
-        masks = ((self.times.hours, 24), (self.times.minutes, 60), (self.times.seconds, 60))
-        is_regular = all(
-            mask.bit_count() == (size if index < varying_parts else 1) for index, (mask, size) in enumerate(masks)
-        )
+        masks = (self.times.hours, self.times.minutes, self.times.seconds)
+        expected_counts = [size if index < varying_parts else 1 for index, size in enumerate((24, 60, 60))]
+        is_regular = [mask.bit_count() for mask in masks] == expected_counts
         return _PERIOD_SECONDS[self.frequency] * self.interval if is_regular else None
 
     def next(self, time: int) -> int | None:
@@ -112,7 +111,6 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         return self._period_start(index + ahead) if ahead else time
 
     def _period_end(self, time: int) -> int:
-        """Return the end of the period that contains ``time``."""
         return self._period_start(self._period_index(time) + 1)
 
     def _next_pattern_match(self, time: int) -> int | None:

@@ -7,16 +7,9 @@ from collections.abc import Sequence, Set
 from typing import Final
 
 from dkronpy.core.model.job import HashMethod
+from dkronpy.core.schedule import cron
 from dkronpy.core.schedule.base import IntervalSchedule, OneTimeSchedule
-from dkronpy.core.schedule.cron import (
-    CRON_FIELDS,
-    DAY_OF_MONTH_FIELD,
-    MONTH_FIELD,
-    WEEKDAY_FIELD,
-    CronField,
-    CronSchedule,
-    expand_field,
-)
+from dkronpy.core.schedule.cron import CRON_FIELDS, CronField, CronSchedule, expand_field
 from dkronpy.core.schedule.errors import ScheduleError
 from dkronpy.core.schedule.local_clock import TimesOfDay, set_bits
 from dkronpy.core.schedule.parser import parse, resolve_cron_fields
@@ -26,7 +19,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 _TIME_FIELDS: Final = CRON_FIELDS[:3]
 """The second, the minute and the hour."""
-_ZONE_PREFIX_PATTERN: Final = re.compile(r"(?:(?:CRON_)?TZ=\S*\s*)?")
 
 
 def move_schedule(
@@ -39,7 +31,7 @@ def move_schedule(
     source = parse(text, timezone, job=job, hash=hash).sources(fire)[0]
     schedule = source.schedule
     zone = source.schedule.zone
-    rest = _ZONE_PREFIX_PATTERN.sub("", text.strip(), count=1)
+    rest = re.sub(r"^(?:CRON_)?TZ=\S*\s*", "", text.strip())
     second = to // SECOND
     shift = zone.to_local(second) - zone.to_local(source.time // SECOND)
     match schedule:
@@ -62,9 +54,8 @@ def move_schedule(
 
 
 def _move_error(reason: str) -> ScheduleError:
-    return ScheduleError(
-        f"the schedule can't be moved there, because {reason}: choose another time, or write a schedule"
-    )
+    fix = "choose another time, or write a schedule"
+    return ScheduleError(f"the schedule can't be moved there, because {reason}: {fix}")
 
 
 # ---- Times of day.
@@ -128,17 +119,13 @@ def _shift_days(fields: Sequence[str], shift: int) -> dict[CronField, set[int]]:
     *_, day, month, weekday = map(expand_field, fields, CRON_FIELDS)
     days = set_bits(day.mask)
     weekdays = set_bits(weekday.mask)
-    if (
-        len(days) == DAY_OF_MONTH_FIELD.high
-        and day.starts_with_star
-        and month.mask.bit_count() == MONTH_FIELD.high
-        and not weekday.nth
-    ):
-        return {WEEKDAY_FIELD: {(each + shift) % 7 for each in weekdays}}
+    has_every_date = len(days) == 31 and day.starts_with_star and month.mask.bit_count() == 12
+    if has_every_date and not weekday.nth:
+        return {cron.WEEKDAY_FIELD: {(each + shift) % 7 for each in weekdays}}
     later = {each + shift for each in days}
-    in_all_months = all(1 <= each <= DAY_OF_MONTH_FIELD.modulus for each in (*days, *later))
+    in_all_months = all(1 <= each <= cron.DAY_OF_MONTH_FIELD.modulus for each in (*days, *later))
     if len(weekdays) == 7 and weekday.starts_with_star and in_all_months and not day.includes_last_day:
-        return {DAY_OF_MONTH_FIELD: later}
+        return {cron.DAY_OF_MONTH_FIELD: later}
     raise _move_error("cron fields can't name the new days")
 
 

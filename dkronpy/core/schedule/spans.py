@@ -28,8 +28,7 @@ def holiday_days(regions: tuple[str, ...], years: range) -> tuple[str, ...]:
 
 
 def public_holidays(regions: tuple[str, ...], years: range) -> dict[str, str]:
-    """Return the names of the public holidays of regions such as ``DE`` or ``DE-BY``, by days like 2026-12-25. Raises
-    ScheduleError."""
+    """Return the names of the holidays of regions such as ``DE`` or ``DE-BY``, by ISO date. Raises ScheduleError."""
     # Imported late, because it is slow to load and rarely needed.
     from holidays import country_holidays
 
@@ -60,11 +59,9 @@ class TimeSpans(Protocol):
 
     def covered_until(self, time: TimeNs) -> TimeNs | None:
         """Return a time up to which the set is contiguous from ``time``; None if ``time`` is not in it."""
-        ...
 
     def next_change(self, after: TimeNs) -> TimeNs | None:
         """Return a time after ``after`` before which no new span begins; None if none ever does."""
-        ...
 
 
 class DaySpans(msgspec.Struct, frozen=True):
@@ -150,9 +147,8 @@ def parse_days(texts: Iterable[str], zone: Zone) -> DaySpans:
             continue
         match = _DAY_RANGE_PATTERN.fullmatch(text)
         if match is None:
-            raise ScheduleError(
-                f"{text[:40]!r} is not a day: write 2026-12-24, 2026-12-24..2027-01-02, or 12-25 for every year", "days"
-            )
+            fix = "write 2026-12-24, 2026-12-24..2027-01-02, or 12-25 for every year"
+            raise ScheduleError(f"{text[:40]!r} is not a day: {fix}", "days")
         numbers = [int(number) for number in match.groups() if number]
         first = _day_number(text, *numbers[:3])
         last = _day_number(text, *numbers[3:]) if numbers[3:] else first

@@ -9,6 +9,7 @@ import functools
 from calendar import isleap
 from collections.abc import Iterable
 from datetime import date
+from itertools import accumulate, pairwise
 from typing import Final
 
 import msgspec
@@ -50,7 +51,7 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
                 return day + lowest_bit(days)
             start += 365 + isleap(year)
             day = start
-            year = year + 1
+            year += 1
         return None
 
 
@@ -69,7 +70,7 @@ def matching_year_days(parts: DayParts) -> YearDays | None:
     return YearDays(shapes) if any(shapes) else None
 
 
-class _YearSchema(msgspec.Struct, frozen=True, gc=False):
+class _YearShape(msgspec.Struct, frozen=True, gc=False):
     """A year of one shape. Sets of its days are masks, in which bit 0 is 1 January."""
 
     first_weekday: int
@@ -82,23 +83,19 @@ class _YearSchema(msgspec.Struct, frozen=True, gc=False):
 
 
 @functools.cache
-def _all_year_shapes() -> tuple[_YearSchema, ...]:
+def _all_year_shapes() -> tuple[_YearShape, ...]:
     """Return a year of each shape, in order."""
     return tuple(_build_year_shape(first, kind == 1, kind == 2) for first in range(7) for kind in range(3))
 
 
-def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearSchema:
+def _build_year_shape(first: int, leap: bool, after_leap: bool) -> _YearShape:
     length = 365 + leap
-    months: list[tuple[int, int]] = []
-    start = 0
-    for days in (31, 28 + leap, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31):
-        months.append((start, start + days))
-        start += days
+    months = pairwise(accumulate((31, 28 + leap, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31), initial=0))
     weekdays = [sum(1 << day for day in range((weekday - first) % 7, length, 7)) for weekday in range(7)]
-    return _YearSchema(first, length, 365 + after_leap, tuple(months), tuple(weekdays))
+    return _YearShape(first, length, 365 + after_leap, tuple(months), tuple(weekdays))
 
 
-def _day_mask(parts: DayParts, year: _YearSchema) -> int:
+def _day_mask(parts: DayParts, year: _YearShape) -> int:
     """Return the days of a year that match all given parts."""
     days = (1 << year.length) - 1
     if parts.months:
@@ -119,31 +116,29 @@ def _day_mask(parts: DayParts, year: _YearSchema) -> int:
     return days
 
 
-def _weekday_mask(parts: DayParts, year: _YearSchema) -> int:
+def _weekday_mask(parts: DayParts, year: _YearShape) -> int:
     """Return the matching weekdays: all of them, or only the nth of a month or year."""
     ranges = [(0, year.length)]
     if parts.by_month or parts.months:
         ranges = [year.months[month - 1] for month in parts.months or range(1, 13)]
-    days = _mask_of(
-        day
-        for start, end in ranges
-        for weekday, nth in parts.weekdays
-        if nth and start <= (day := _nth_weekday(year, start, end, weekday, nth)) < end
-    )
+    days = 0
     for weekday, nth in parts.weekdays:
-        if not nth:
-            days |= year.weekdays[weekday]
+        for start, end in ranges:
+            if not nth:
+                days |= year.weekdays[weekday]
+            elif start <= (day := _nth_weekday(year, start, end, weekday, nth)) < end:
+                days |= 1 << day
     return days
 
 
-def _nth_weekday(year: _YearSchema, start: int, end: int, weekday: int, nth: int) -> int:
+def _nth_weekday(year: _YearShape, start: int, end: int, weekday: int, nth: int) -> int:
     """Return the nth such weekday in [start, end), counted from the end if negative. It can be outside the range."""
     if nth > 0:
         return start + (weekday - year.first_weekday - start) % 7 + (nth - 1) * 7
     return end - 1 - (year.first_weekday + end - 1 - weekday) % 7 + (nth + 1) * 7
 
 
-def _week_mask(parts: DayParts, year: _YearSchema) -> int:
+def _week_mask(parts: DayParts, year: _YearShape) -> int:
     """Return the mask of the days in the given weeks. Week 1 is the first with at least four days in the year.
 
     The year's last days may belong to week 1 of the next year, and its first days to the last week of the previous
@@ -152,13 +147,8 @@ def _week_mask(parts: DayParts, year: _YearSchema) -> int:
     begin = begin if begin < 4 else begin - 7
     weeks = (year.length - begin + 3) // 7
     numbers = {week if week > 0 else weeks + week + 1 for week in parts.weeks}
-    days = _mask_of(
-        day
-        for week in numbers
-        if 0 < week <= weeks
-        for day in range(begin + (week - 1) * 7, begin + week * 7)
-        if 0 <= day < year.length
-    )
+    starts = (begin + (week - 1) * 7 for week in numbers if 0 < week <= weeks)
+    days = sum(_range_mask(max(start, 0), min(start + 7, year.length)) for start in starts)
     if 1 in parts.weeks:
         days |= _range_mask(min(begin + weeks * 7, year.length), year.length)
     if begin > 0:
@@ -174,8 +164,4 @@ def _range_mask(start: int, end: int) -> int:
 
 
 def _mask_of(days: Iterable[int]) -> int:
-    union = 0
-    for day in days:
-        if day >= 0:
-            union |= 1 << day
-    return union
+    return sum(1 << day for day in set(days) if day >= 0)

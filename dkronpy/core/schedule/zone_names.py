@@ -145,11 +145,10 @@ def join_with_or(names: list[str]) -> str:
 # ---- Find the IANA name of a host's time zone.
 
 _WEEK_SECONDS: Final = 7 * 86_400
-_PAST_SAMPLE_SECONDS: Final = range(-2_208_988_800, 1_767_225_600, 6 * _WEEK_SECONDS)
+_START_OF_2026: Final = 1_767_225_600
+_PAST_SAMPLE_SECONDS: Final = range(-2_208_988_800, _START_OF_2026, 6 * _WEEK_SECONDS)
 """Times from 1900 to 2025, by which to choose between zones that agree today."""
-_FUTURE_SAMPLE_SECONDS: Final = range(
-    _PAST_SAMPLE_SECONDS.stop, _PAST_SAMPLE_SECONDS.stop + 20 * 52 * _WEEK_SECONDS, _WEEK_SECONDS
-)
+_FUTURE_SAMPLE_SECONDS: Final = range(_START_OF_2026, _START_OF_2026 + 20 * 52 * _WEEK_SECONDS, _WEEK_SECONDS)
 """Times from 2026 to 2045, when the clocks of the host and of its zone must agree."""
 
 
@@ -190,17 +189,16 @@ def _name_from_file(path: Path, configured_name: str) -> str:
     # In a container, a file mounted over /etc/localtime may replace the one that it links to, usually UTC's.
     if known is not None and (known is not UTC or not path.exists()):
         return name
+    fix = "set TZ to the zone's name, such as Europe/Berlin"
     try:
         with path.open("rb") as file:
             rules = ZoneInfo.from_file(file)
     except (OSError, ValueError) as error:
-        raise _unknown_zone_error(
-            f"{path} can't be read ({error}): set TZ to the zone's name, such as Europe/Berlin"
-        ) from error
+        raise _unknown_zone_error(f"{path} can't be read ({error}): {fix}") from error
     if all(_offset_and_name(rules, at)[0] == 0 for at in _FUTURE_SAMPLE_SECONDS):
         return name if known else "UTC"
     if (found := _find_matching_zone(rules, configured_name, _PAST_SAMPLE_SECONDS)) is None:
-        raise _unknown_zone_error(f"No zone has the clock of {path}: set TZ to the zone's name, such as Europe/Berlin")
+        raise _unknown_zone_error(f"No zone has the clock of {path}: {fix}")
     return found
 
 
@@ -260,8 +258,7 @@ def _find_matching_zone(rules: ZoneInfo, configured_name: str, sample_times: Seq
     """Return the name of the zone that agrees with the ``rules`` from 2026 on, and at the most ``sample_times``. In a
     tie, ``configured_name`` wins, then large cities.
 
-    If no zone agrees, the host's zone data may be of another release. ``configured_name`` then counts if it mostly
-    agrees."""
+    If no zone agrees, the host's zone data may be of another release, and ``configured_name`` need only be close."""
     future_offsets = [(at, _offset_and_name(rules, at)[0]) for at in _sample_times(rules)]
     samples = [(at, _offset_and_name(rules, at)) for at in sample_times]
     best = None

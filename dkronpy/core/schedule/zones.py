@@ -7,20 +7,15 @@ import functools
 import os
 import re
 from bisect import bisect_right
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from datetime import UTC, date, datetime, tzinfo
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
+from dkronpy.core.options.options import FieldProblem
+from dkronpy.core.schedule import zone_names
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.zone_names import (
-    detect_host_zone,
-    find_offset_change,
-    load_zone,
-    suggest_zone_name,
-    zone_from_posix_rule,
-)
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_list
 from dkronpy.core.values.times import format_rfc3339, has_offset, parse_time
@@ -30,7 +25,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 DAY_SECONDS: Final = 86_400
 EPOCH_ORDINAL: Final = date(1970, 1, 1).toordinal()
-"""The `date.toordinal` of 1970-01-01."""
 FIRST_SECOND: Final = 0
 """The Unix time at which schedules begin."""
 LAST_SECOND: Final = (2**63 - 1) // SECOND
@@ -65,18 +59,15 @@ class Zone:
         fixed = info.utcoffset(None)  # This is None unless the offset never changes.
         if fixed is not None:
             offset = int(fixed.total_seconds())
-            self._spans.append(
-                OffsetSpan(
-                    FIRST_SECOND - DAY_SECONDS, LAST_SECOND + DAY_SECONDS, offset, FIRST_SECOND - DAY_SECONDS + offset
-                )
-            )
+            start = FIRST_SECOND - DAY_SECONDS
+            self._spans.append(OffsetSpan(start, LAST_SECOND + DAY_SECONDS, offset, start + offset))
         self._last = self._spans[0] if self._spans else OffsetSpan(0, 0, 0, 0)
 
     def __repr__(self) -> str:
         return f"Zone({self.name!r})"
 
     def span(self, second: int) -> OffsetSpan:
-        """Return the span that contains ``second`` (since the epoch, FIRST_SECOND - DAY to LAST_SECOND + DAY)."""
+        """Return the span that contains ``second`` (since the epoch, at most a day outside the range of schedules)."""
         last = self._last
         if last.start <= second < last.end:
             return last
@@ -96,7 +87,6 @@ class Zone:
 
     def next_zone_switch(self, second: int) -> int | None:
         """Return the next second at which the cluster's default zone is switched to another one, if there is any."""
-        del second
         return None
 
     def to_local(self, second: int) -> int:
@@ -104,8 +94,7 @@ class Zone:
         return second + self.span(min(max(second, 0), LAST_SECOND)).offset
 
     def to_utc(self, local: int) -> int:
-        """Return the first second (since the epoch) at which the local clock shows ``local``, or at which it has just
-        skipped it."""
+        """Return the first Unix second at which the local clock shows ``local``, or has just skipped it."""
         span = self.span(min(max(local - 2 * DAY_SECONDS, 0), LAST_SECOND))
         while local >= span.end + span.offset:
             span = self.span(span.end)
@@ -128,27 +117,29 @@ class Zone:
         # If no change is found, end the span where no repeated hour can overlap its end.
         before = self._offset(low - step)
         after = self._offset(high + step)
-        start = min(low + step, second) if before == offset else find_offset_change(self._info, low - step, low)
-        end = high + 1 if after == offset else find_offset_change(self._info, high, high + step)
+        start = (
+            min(low + step, second) if before == offset else zone_names.find_offset_change(self._info, low - step, low)
+        )
+        end = high + 1 if after == offset else zone_names.find_offset_change(self._info, high, high + step)
         return OffsetSpan(start, end, offset, start + self._offset(start - 1))
 
 
 @functools.cache
 def get_zone(name: str) -> Zone:
-    """Return the zone with an IANA name such as ``Europe/Berlin``. Raises ScheduleError, which suggests the name that
-    was meant."""
-    if (known := load_zone(name)) is None:
-        raise ScheduleError(f"unknown time zone {name[:64]!r}: {suggest_zone_name(name[:64])}", field="timezone")
+    """Return the zone with an IANA name such as ``Europe/Berlin``. Raises ScheduleError with a suggestion."""
+    if (known := zone_names.load_zone(name)) is None:
+        raise ScheduleError(
+            f"unknown time zone {name[:64]!r}: {zone_names.suggest_zone_name(name[:64])}", field="timezone"
+        )
     return Zone(name, known)
 
 
 HOST_ZONE_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
-"""The files that set the zone of a host."""
 
 
 def read_host_zone() -> str:
     """Return the name of the time zone that this host has now. Raises ScheduleError."""
-    return detect_host_zone(os.environ.get("TZ"), *HOST_ZONE_FILES)
+    return zone_names.detect_host_zone(os.environ.get("TZ"), *HOST_ZONE_FILES)
 
 
 @functools.cache
@@ -225,8 +216,8 @@ def zone_or_default(name: str) -> Zone:
 def _zone_from_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
     earlier = periods[:-1]
     last = periods[-1]
-    known = load_zone(last.name)
-    info = known or zone_from_posix_rule(last.rule) or UTC
+    known = zone_names.load_zone(last.name)
+    info = known or zone_names.zone_from_posix_rule(last.rule) or UTC
     if earlier:
         return _SwitchedZone(_zone_from_periods(earlier), last.since // SECOND, last.name, info)
     return get_zone(last.name) if known else Zone(last.name, info)
@@ -242,37 +233,29 @@ def zone_or_utc(name: str) -> Zone:
 
 # ---- Adds the offset of the right time zone to times that users write without one.
 
-_TIME_FIELDS: Final = (("starts_at", False), ("expires_at", True), ("at", False), ("from", False), ("to", True))
+_TIME_FIELDS: Final = ("starts_at", "expires_at", "at", "from", "to")
+_END_FIELDS: Final = ("expires_at", "to", "end")
 _ZONE_SUFFIX_PATTERN: Final = re.compile(r"(.*\S)\s+([A-Z]\w+/[\w/+-]+)", re.ASCII | re.DOTALL)
-_FIELDS_WITH_TIMES: Final = (*(field for field, _ in _TIME_FIELDS), "blackouts")
-_BLACKOUT_TIME_FIELDS: Final = (("start", False), ("end", True))
 
 
 def add_time_offsets(data: object) -> object:
-    """Return the JSON object of a job, calendar, trigger or backfill with its times in RFC 3339. These include
-    the times of its blackouts.
+    """Return the JSON object of a job, calendar, trigger or backfill with its times and blackouts in RFC 3339.
 
     A time without an offset belongs to the `timezone` of its blackout, else of the object, else to the cluster. When
     clocks change, it follows the rule of schedules: a skipped time is the moment of the change, and a time that occurs
-    twice is the first.
-
-    Raises SpecError with every time that can't be read."""
+    twice is the first. Raises SpecError with every time that can't be read."""
     if not isinstance(data, dict):
         return data
     record: dict[str, Any] = data
-    if not any(map(record.get, _FIELDS_WITH_TIMES)):
+    if not record.get("blackouts") and not any(map(record.get, _TIME_FIELDS)):
         return record
-    errors: list[tuple[str, str]] = []
+    errors: list[FieldProblem] = []
     timezone = record.get("timezone")
     result = _resolve_times(record, _TIME_FIELDS, timezone, "", errors)
     blackouts = as_list(record.get("blackouts"))
     if isinstance(blackouts, list) and blackouts:
         resolved = [
-            _resolve_times(
-                cast("dict[str, Any]", blackout), _BLACKOUT_TIME_FIELDS, timezone, f"blackouts.{index}.", errors
-            )
-            if isinstance(blackout, dict)
-            else blackout
+            _resolve_times(blackout, ("start", "end"), timezone, f"blackouts.{index}.", errors)
             for index, blackout in enumerate(cast("list[object]", blackouts))
         ]
         result = {**result, "blackouts": resolved}
@@ -281,16 +264,12 @@ def add_time_offsets(data: object) -> object:
     return result
 
 
-def _resolve_times(
-    record: dict[str, Any],
-    fields: tuple[tuple[str, bool], ...],
-    timezone: object,
-    path: str,
-    errors: list[tuple[str, str]],
-) -> dict[str, Any]:
-    """Return the record with its time ``fields`` in RFC 3339. Each field is given as (name, whether it ends a
-    period)."""
-    for field, end in fields:
+def _resolve_times(data: object, fields: Iterable[str], timezone: object, path: str, errors: list[FieldProblem]) -> Any:
+    """Return a JSON object with its time ``fields`` in RFC 3339, and any other value as it is."""
+    if not isinstance(data, dict):
+        return data
+    record: dict[str, Any] = data
+    for field in fields:
         text = record.get(field)
         if not isinstance(text, str) or not text or has_offset(text):
             continue
@@ -299,7 +278,7 @@ def _resolve_times(
             text, zone_name = zone_suffix.groups()
         try:
             time_zone = zone_or_default(zone_name if isinstance(zone_name, str) else "")
-            record = {**record, field: format_rfc3339(parse_time(text, time_zone.to_utc, end=end))}
+            record = {**record, field: format_rfc3339(parse_time(text, time_zone.to_utc, end=field in _END_FIELDS))}
         except ScheduleError as error:
             zone_field = f"{path}timezone" if record.get("timezone") else "timezone"
             errors.append((f"{path}{field}" if zone_suffix else zone_field, str(error)))

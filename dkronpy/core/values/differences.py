@@ -50,7 +50,7 @@ def diff_for_audit(old: FieldValues | None, new: FieldValues | None) -> tuple[tu
         if before.get(field) != after.get(field)
         and not (before.get(field) in _EMPTY_VALUES and after.get(field) in _EMPTY_VALUES)
     ]
-    return (tuple(changes), False) if _json_size(changes) <= MAX_CHANGES_BYTES else (_shrink_to_limit(changes), True)
+    return (tuple(changes), False) if json_size(changes) <= MAX_CHANGES_BYTES else (_shrink_to_limit(changes), True)
 
 
 def flatten_fields(values: FieldValues, prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -67,7 +67,7 @@ def _to_json_value(value: object) -> Any:
     return msgspec.json.decode(msgspec.json.encode(value.shown if isinstance(value, Concealed) else value))
 
 
-def _json_size(value: object) -> int:
+def json_size(value: object) -> int:
     return len(msgspec.json.encode(value))
 
 
@@ -77,12 +77,12 @@ def _json_size(value: object) -> int:
 def _shrink_to_limit(changes: list[Difference]) -> tuple[Difference, ...]:
     available_bytes = MAX_CHANGES_BYTES - 1
     kept = dict[str, Difference]()
-    for index, change in enumerate(sorted(changes, key=_json_size)):
+    for index, change in enumerate(sorted(changes, key=json_size)):
         share = min(available_bytes, max(available_bytes // (len(changes) - index), _MIN_FIELD_BYTES)) - 1
-        short = change if _json_size(change) <= share else _shorten(change, share)
-        if _json_size(short) <= share:
+        short = change if json_size(change) <= share else _shorten(change, share)
+        if json_size(short) <= share:
             kept[change.field] = short
-            available_bytes -= _json_size(short) + 1
+            available_bytes -= json_size(short) + 1
     return tuple(kept[change.field] for change in changes if change.field in kept)
 
 
@@ -97,9 +97,9 @@ def _shorten(change: Difference, available_bytes: int) -> Difference:
         prefix_length = len(commonprefix([old, new]))  # noqa: RUF071 - these are texts, not paths
         old = _ELLIPSIS + old[prefix_length:]
         new = _ELLIPSIS + new[prefix_length:]
-    available_bytes -= _json_size(Difference(change.field, 0, 0))
-    old = _truncate(old, max(available_bytes // 2, available_bytes - _json_size(new)))
-    return Difference(change.field, old, _truncate(new, available_bytes - _json_size(old)))
+    available_bytes -= json_size(Difference(change.field, 0, 0))
+    old = _truncate(old, max(available_bytes // 2, available_bytes - json_size(new)))
+    return Difference(change.field, old, _truncate(new, available_bytes - json_size(old)))
 
 
 def _only_in(entries: list[Any], others: list[Any]) -> list[Any]:
@@ -115,7 +115,7 @@ def _truncate(value: Any, available_bytes: int) -> Any:
     whole: Any = value
     short = whole
     length = len(whole)
-    while length and _json_size(short) > available_bytes:
-        length = max(min(length - 1, length * available_bytes // _json_size(short)), 0)
+    while length and json_size(short) > available_bytes:
+        length = max(min(length - 1, length * available_bytes // json_size(short)), 0)
         short = whole[:length] + (_ELLIPSIS if isinstance(whole, str) else [_ELLIPSIS])
     return short

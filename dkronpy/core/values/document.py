@@ -22,26 +22,22 @@ from dkronpy.core.values.scalars import as_bool, as_choice, as_int, as_list, as_
 _MAX_KEY_CHARS: Final = 64
 
 
-def _format_bound(context: Mapping[str, Any], key: str) -> str:
-    return f"{context[key]:g}" if isinstance(context[key], float) else str(context[key])
-
-
-_MESSAGES: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
-    "missing": lambda _: "is missing",
-    "string_type": lambda _: "must be a string",
-    "bool_type": lambda _: "must be true or false",
-    "int_type": lambda _: "must be a whole number",
-    "float_type": lambda _: "must be a number",
-    "finite_number": lambda _: "must be a finite number",
-    "tuple_type": lambda _: "must be a list",
-    "dict_type": lambda _: "must be an object, such as {name: value}",
-    "greater_than_equal": lambda context: f"must be at least {_format_bound(context, 'ge')}",
-    "less_than_equal": lambda context: f"must be at most {_format_bound(context, 'le')}",
-    "string_too_long": lambda context: f"is too long: at most {context['max_length']} characters",
-    "string_too_short": lambda _: "is empty",
-    "too_long": lambda context: f"has too many entries: at most {context['max_length']}",
-    "enum": lambda context: f"must be one of {context['expected']}",
-    "value_error": lambda context: str(context["error"]),
+_MESSAGES: Final = {
+    "missing": "is missing",
+    "string_type": "must be a string",
+    "bool_type": "must be true or false",
+    "int_type": "must be a whole number",
+    "float_type": "must be a number",
+    "finite_number": "must be a finite number",
+    "tuple_type": "must be a list",
+    "dict_type": "must be an object, such as {{name: value}}",
+    "greater_than_equal": "must be at least {ge}",
+    "less_than_equal": "must be at most {le}",
+    "string_too_long": "is too long: at most {max_length} characters",
+    "string_too_short": "is empty",
+    "too_long": "has too many entries: at most {max_length}",
+    "enum": "must be one of {expected}",
+    "value_error": "{error}",
 }
 _ERRORS_WITH_VALUE: Final = frozenset({"bool_type", "int_type", "float_type"})
 """The errors whose messages may quote the input, because fields of these types hold no secrets."""
@@ -55,13 +51,13 @@ def field_errors(error: ValidationError) -> list[tuple[str, str]]:
 
 
 def _field_path(problem: ErrorDetails) -> str:
-    parts = [str(part)[:_MAX_KEY_CHARS] for part in problem["loc"] if part != "[key]"]
-    return ".".join(parts)
+    return ".".join(str(part)[:_MAX_KEY_CHARS] for part in problem["loc"] if part != "[key]")
 
 
 def _format_error(problem: ErrorDetails) -> str:
     template = _MESSAGES.get(problem["type"])
-    text = template(problem.get("ctx", {})) if template else problem["msg"]
+    context = {key: f"{each:g}" if isinstance(each, float) else each for key, each in problem.get("ctx", {}).items()}
+    text = template.format_map(context) if template else problem["msg"]
     if problem["loc"][-1:] == ("[key]",):
         text = f"the key {text}"
     if problem["type"] in _ERRORS_WITH_TYPE:
@@ -126,17 +122,14 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             record.check()
             return record
 
-        fields = {
-            field.encode_name: core_schema.typed_dict_field(
-                _add_coercions(handler.generate_schema(field.type)), required=field.required
-            )
-            for field in writable_fields(cls)
-        }
+        fields: dict[str, core_schema.TypedDictField] = {}
+        for field in writable_fields(cls):
+            schema = _add_coercions(handler.generate_schema(field.type))
+            fields[field.encode_name] = core_schema.typed_dict_field(schema, required=field.required)
         config = core_schema.CoreConfig(strict=True)
         object_schema = core_schema.typed_dict_schema(fields, config=config, extra_behavior="ignore")
-        return core_schema.no_info_after_validator_function(
-            build_record, core_schema.no_info_before_validator_function(prepare_input, object_schema)
-        )
+        prepared = core_schema.no_info_before_validator_function(prepare_input, object_schema)
+        return core_schema.no_info_after_validator_function(build_record, prepared)
 
 
 _CONVERTERS: Final[dict[str, Callable[[Any], Any]]] = {
@@ -150,8 +143,7 @@ _CONVERTERS: Final[dict[str, Callable[[Any], Any]]] = {
 
 
 def _add_coercions(schema: Any) -> Any:
-    """Let a field take values that say the same in another type, such as `"3"` for a number and `Allow` for
-    `allow`."""
+    """Let a field take equivalent values of another type, such as `"3"` for a number and `Allow` for `allow`."""
     inner = {key: _add_coercions(schema[key]) for key in ("schema", "values_schema") if key in schema}
     if "items_schema" in schema:
         inner["items_schema"] = [_add_coercions(item) for item in schema["items_schema"]]
@@ -211,23 +203,19 @@ def _find_writer(type: Any) -> _Write:
 
 # ---- Compares two versions of a document, for users who review a change.
 
-_MISSING: Final = object()
-
 
 def diff_documents(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[Any]:
     """Return the fields that differ between two documents as {field, old, new}. Nested fields have dotted names; a
     missing value is null. Without an old document, return the fields that differ from the defaults."""
     base = defaults if old is None else old
-    fields = [
-        field for field, value in new.items() if value is not (old_value := base.get(field)) and value != old_value
-    ]
+    fields = [field for field, value in new.items() if value is not base.get(field) and value != base.get(field)]
     fields += [field for field in base if field not in new]
     before = _flatten({field: base.get(field) for field in fields})
     after = _flatten({field: new.get(field) for field in fields})
     return [
         {"field": field, "old": None if old is None else before.get(field), "new": after.get(field)}
         for field in {**after, **before}
-        if before.get(field, _MISSING) != after.get(field, _MISSING)
+        if before.get(field) != after.get(field)
     ]
 
 

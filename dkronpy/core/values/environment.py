@@ -31,7 +31,6 @@ def as_placeholder(value: Any) -> Any:
 
 
 def find_secret_names(text: str) -> list[str]:
-    """Return the names of the secrets that a text needs."""
     return _PLACEHOLDER_PATTERN.findall(text) if "{{" in text else []
 
 
@@ -41,9 +40,8 @@ def without_placeholders(text: str, replacement: str = "") -> str:
 
 def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
     """Return the options of an `executor_config` that may name secrets."""
-    options = {
-        name: config[name] for name in OPTIONS_WITH_SECRETS.get(executor, config) if "{{" in config.get(name, "")
-    }
+    names = OPTIONS_WITH_SECRETS.get(executor, config)
+    options = {name: config[name] for name in names if "{{" in config.get(name, "")}
     if executor == "http" and not is_url_with_secrets(options.get("url", "")):
         options.pop("url", None)
     return options
@@ -70,9 +68,7 @@ def fill_placeholders(text: str, secrets: Mapping[str, str]) -> str:
 
 _ASSIGNMENT_PATTERN: Final = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_]*)=(.*)", re.DOTALL)
 _SEPARATOR_PATTERN: Final = re.compile(r",\s*(?=[A-Za-z_][A-Za-z0-9_]*=)")
-_ASSIGNMENT_LINE_PATTERN: Final = re.compile(
-    r"\s*[A-Za-z_][A-Za-z0-9_]*=(?!=?\s*$)|\s*[A-Za-z_][A-Za-z0-9_]{0,30}=\s*$"
-)
+_ASSIGNMENT_LINE_PATTERN: Final = re.compile(r"\s*[A-Za-z_](?:[A-Za-z0-9_]*=(?!=?\s*$)|[A-Za-z0-9_]{0,30}=\s*$)")
 """A line that sets a variable. The last line of base64, such as `QQ==`, does not."""
 _SUSPICIOUS_TAIL_PATTERN: Final = re.compile(
     r"\s([A-Za-z_][A-Za-z0-9_]{0,30}=(?!=?(?:\s|$))\S*)|^[^=;]*;\s*([A-Z_][A-Z0-9_]{0,30}=.*)|(?:^|\s)(#\s.*)"
@@ -100,9 +96,8 @@ def parse_environment(text: str) -> dict[str, str]:
 
 
 def as_env(value: Any) -> Any:
-    """Return the variables in a text, in lines or in a list: `["A=1"]`, `[{A: 1}]` or Kubernetes'
-    `[{name: A, value: 1}]`. `{A: {secret: NAME}}` becomes a placeholder. Return anything else as it is. Raises
-    ValueError."""
+    """Return the variables in a text, in lines or in a list (`["A=1"]`, `[{A: 1}]`, `[{name: A, value: 1}]`), and
+    anything else as it is. `{A: {secret: NAME}}` becomes a placeholder. Raises ValueError."""
     if isinstance(value, str):
         return parse_environment(format_environment(value)) if value.strip() else {}
     if isinstance(value, dict):
@@ -162,9 +157,8 @@ def find_env_mistakes(text: str) -> list[str]:
         elif len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
             mistakes.append(f"the quotes are part of the value of {name}: remove them, or write env as an object")
         elif tail := _SUSPICIOUS_TAIL_PATTERN.search(value):
-            mistakes.append(
-                f"{tail[tail.lastindex or 0][:40]!r} is part of the value of {name}: write env as an object"
-            )
+            part = tail[tail.lastindex or 0]
+            mistakes.append(f"{part[:40]!r} is part of the value of {name}: write env as an object")
     return mistakes
 
 
@@ -200,7 +194,6 @@ def _parse_json_object(text: str) -> dict[str, str]:
         raise ValueError(f"{error}: write a JSON object whose values are strings, or NAME=VALUE,NAME2=VALUE2") from None
     for name, value in env.items():
         if not name or "=" in name or "\0" in name or "\0" in value:
-            raise ValueError(
-                f"{name[:80]!r} can't be set in an environment: names must not contain '=', and NUL is not allowed"
-            )
+            rule = "names must not contain '=', and NUL is not allowed"
+            raise ValueError(f"{name[:80]!r} can't be set in an environment: {rule}")
     return env

@@ -8,29 +8,14 @@ import unicodedata
 from collections.abc import Callable
 from typing import Annotated, Any, Final, TypeVar
 
-from pydantic import (
-    AfterValidator,
-    BeforeValidator,
-    Field,
-    TypeAdapter,
-    ValidationError,
-    WithJsonSchema,
-)
+from pydantic import AfterValidator, BeforeValidator, Field, TypeAdapter, ValidationError, WithJsonSchema
 
+from dkronpy.core.values import units
 from dkronpy.core.values.document import Document, FormatWith, field_errors
 from dkronpy.core.values.environment import as_env
 from dkronpy.core.values.scalars import as_text, describe_type
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
-from dkronpy.core.values.units import (
-    SECOND,
-    DurationNs,
-    TimeNs,
-    format_duration,
-    format_size,
-    parse_duration,
-    parse_period,
-    parse_size,
-)
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_duration, parse_period
 
 MAX_NAME_CHARS: Final = 64
 MAX_TEXT_CHARS: Final = 1000
@@ -54,8 +39,7 @@ class SpecError(Exception):
 
 
 def check_name(name: str) -> str:
-    """Return the name if it is valid for a job: lower-case letters of any script, digits, `_` and `-`. Raises
-    ValueError."""
+    """Return a job's name if it has only lower-case letters of any script, digits, `_` and `-`. Raises ValueError."""
     if _ASCII_NAME_PATTERN.fullmatch(name):
         return name
     if not name:
@@ -71,9 +55,8 @@ def check_name(name: str) -> str:
 def check_group_name(name: str) -> str:
     """Return the name if it is valid for a concurrency group, by the dsari scheduler's rules. Raises ValueError."""
     if not _GROUP_NAME_PATTERN.fullmatch(name) or name in (".", ".."):
-        raise ValueError(
-            f"{name[:MAX_NAME_CHARS]!r} can't name a group: use 1 to 64 letters, digits, spaces and . _ - + : @"
-        )
+        fix = "use 1 to 64 letters, digits, spaces and . _ - + : @"
+        raise ValueError(f"{name[:MAX_NAME_CHARS]!r} can't name a group: {fix}")
     return name
 
 
@@ -116,55 +99,43 @@ def _parse_time_field(value: Any) -> TimeNs | None:
     return (parse_rfc3339(value) or None) if value else None
 
 
-def _format_time_field(ns: TimeNs | None) -> str | None:
-    return None if ns is None else format_rfc3339(ns)
-
-
 def _parse_size_field(value: Any) -> int:
     text = as_text(value)
     if not isinstance(text, str) or isinstance(value, bool):
         raise ValueError(f"must be a size, such as 500MB, not {describe_type(value)}")
-    return parse_size(text)
+    return units.parse_size(text)
 
 
-Name = Annotated[
-    str,
-    AfterValidator(check_name),
-    WithJsonSchema({"type": "string", "minLength": 1, "maxLength": MAX_NAME_CHARS, "pattern": "^[a-z0-9_-]+$"}),
-]
+def _string_schema(**keywords: object) -> WithJsonSchema:
+    return WithJsonSchema({"type": "string", **keywords})
+
+
+_NAME_SCHEMA: Final = _string_schema(minLength=1, maxLength=MAX_NAME_CHARS, pattern="^[a-z0-9_-]+$")
+Name = Annotated[str, AfterValidator(check_name), _NAME_SCHEMA]
 Text = Annotated[str, Field(max_length=MAX_TEXT_CHARS)]
 LongText = Annotated[str, Field(max_length=20_000)]
 MapKey = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_CHARS)]
 Value = Annotated[str, Field(max_length=MAX_VALUE_CHARS)]
-EnvName = Annotated[
-    str,
-    Field(max_length=MAX_TEXT_CHARS),
-    AfterValidator(check_env_name),
-    WithJsonSchema({"type": "string", "maxLength": MAX_TEXT_CHARS, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"}),
-]
-EnvValue = Annotated[str, Field(max_length=MAX_TEXT_CHARS), AfterValidator(check_env_value)]
+_ENV_NAME_SCHEMA: Final = _string_schema(maxLength=MAX_TEXT_CHARS, pattern=f"^{_ENV_NAME_PATTERN.pattern}$")
+EnvName = Annotated[Text, AfterValidator(check_env_name), _ENV_NAME_SCHEMA]
+EnvValue = Annotated[Text, AfterValidator(check_env_value)]
 TextMap = Annotated[dict[MapKey, Text], Field(max_length=MAX_MAP_ENTRIES)]
 ValueMap = Annotated[dict[MapKey, Value], Field(max_length=MAX_MAP_ENTRIES)]
 Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_MAP_ENTRIES), BeforeValidator(as_env)]
 """Environment variables: an object, or a list or text with them."""
-GroupName = Annotated[
-    str,
-    AfterValidator(check_group_name),
-    WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME_PATTERN.pattern}$"}),
-]
-_STRING_SCHEMA: Final = WithJsonSchema({"type": "string"})
-Duration = Annotated[DurationNs, _duration_validator(parse_period), FormatWith(format_duration), _STRING_SCHEMA]
+GroupName = Annotated[str, AfterValidator(check_group_name), _string_schema(pattern=f"^{_GROUP_NAME_PATTERN.pattern}$")]
+Duration = Annotated[DurationNs, _duration_validator(parse_period), FormatWith(format_duration), _string_schema()]
 """A duration that users write as text with units, such as 1h30m."""
-Seconds = Annotated[DurationNs, _duration_validator(parse_duration), FormatWith(format_duration), _STRING_SCHEMA]
+Seconds = Annotated[DurationNs, _duration_validator(parse_duration), FormatWith(format_duration), _string_schema()]
 """A duration for which a number without a unit means seconds."""
 WholeSeconds = Annotated[Seconds, AfterValidator(_check_whole_seconds)]
-Size = Annotated[int, BeforeValidator(_parse_size_field), FormatWith(format_size), _STRING_SCHEMA]
+Size = Annotated[int, BeforeValidator(_parse_size_field), FormatWith(units.format_size), _string_schema()]
 """Text such as 500MB, stored in bytes."""
 Time = Annotated[
     TimeNs | None,
     BeforeValidator(_parse_time_field),
-    FormatWith(_format_time_field),
-    WithJsonSchema({"type": "string", "format": "date-time", "nullable": True}),
+    FormatWith(lambda ns: None if ns is None else format_rfc3339(ns)),
+    _string_schema(format="date-time", nullable=True),
 ]
 """RFC 3339 text, stored in ns since the epoch. An empty text and Go's zero time mean "not given"."""
 
@@ -173,7 +144,6 @@ CHOICE: Final = Field(strict=False)
 _T = TypeVar("_T")
 List = Annotated[tuple[_T, ...], Field(strict=False)]
 """A JSON list, stored as a tuple."""
-
 
 _S = TypeVar("_S", bound=Document)
 

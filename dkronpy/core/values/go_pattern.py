@@ -1,7 +1,6 @@
 """Regular expressions in the syntax of Go, which serf and Dkron use.
 
-RE2 matches in time linear in the length of the text. Python's `re` can take forever, and blocks the whole process.
-"""
+RE2 matches in time linear in the length of the text. Python's `re` can take forever, and blocks the whole process."""
 
 from __future__ import annotations
 

@@ -7,15 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
-_BOOLEAN_WORDS: Final = dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True) | dict.fromkeys(
-    ("false", "no", "off", "0", "f", "n"), False
-)
+_TRUE_WORDS: Final = dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True)
+_BOOLEAN_WORDS: Final = _TRUE_WORDS | dict.fromkeys(("false", "no", "off", "0", "f", "n"), False)
 _INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
 _THOUSANDS_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,3}\.000", re.ASCII)
 """A number such as `1.000`, which means a thousand in many countries and so must not be read as 1."""
-_NUMBER_PATTERN: Final = re.compile(
-    r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?", re.ASCII
-)
+_NUMBER_PATTERN: Final = re.compile(r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?")
 
 _TYPE_DESCRIPTIONS: Final[dict[type, str]] = {
     str: "a string",
@@ -29,7 +26,6 @@ _TYPE_DESCRIPTIONS: Final[dict[type, str]] = {
 
 
 def describe_type(value: object) -> str:
-    """Describe the type of a decoded JSON value."""
     return next((description for type, description in _TYPE_DESCRIPTIONS.items() if isinstance(value, type)), "null")
 
 

@@ -17,15 +17,12 @@ _RFC3339_PATTERN: Final = re.compile(
 )
 _FORMAT_HINT: Final = "write it as 2026-12-24T18:00:00Z or with an offset, 2026-12-24T19:00:00+01:00"
 _LOCAL_FORMAT_HINT: Final = "write it as 2026-12-24 18:00, or with an offset, 2026-12-24T18:00:00+01:00"
-_DATE_PATTERNS: Final = tuple(
-    re.compile(pattern, re.ASCII)
-    for pattern in (
-        r"(?P<year>\d{4})([-/.])(?P<month>\d\d?)\2(?P<day>\d\d?)",
-        r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4})",
-        r"(?P<day>\d\d?)(?:\. ?|[- ])(?P<month>[A-Za-z]{3,9})\.?[- ](?P<year>\d{4})",
-        r"(?P<month>[A-Za-z]{3,9})\.? (?P<day>\d\d?),? (?P<year>\d{4})",
-        r"(?P<first>\d\d?)([-/])(?P<second>\d\d?)\2(?P<year>\d{4})",
-    )
+_DATE_PATTERNS: Final = (
+    r"(?P<year>\d{4})([-/.])(?P<month>\d\d?)\2(?P<day>\d\d?)",
+    r"(?P<day>\d\d?)\. ?(?P<month>\d\d?)\. ?(?P<year>\d{4})",
+    r"(?P<day>\d\d?)(?:\. ?|[- ])(?P<month>[A-Za-z]{3,9})\.?[- ](?P<year>\d{4})",
+    r"(?P<month>[A-Za-z]{3,9})\.? (?P<day>\d\d?),? (?P<year>\d{4})",
+    r"(?P<first>\d\d?)([-/])(?P<second>\d\d?)\2(?P<year>\d{4})",
 )
 _TIME_OF_DAY_PATTERN: Final = re.compile(
     r"(?:[Tt]|,? +)(?P<hour>\d\d?)(?::(?P<minute>\d\d)(?P<second>:\d\d(?:\.\d{1,9})?)?)?"
@@ -99,7 +96,7 @@ def has_offset(text: str) -> bool:
 
 def _as_rfc3339(text: str, *, end: bool) -> str:
     """Return a written time in the form of RFC 3339, without an offset if it has none. Raises ValueError."""
-    date_match = next(filter(None, (pattern.match(text) for pattern in _DATE_PATTERNS)), None)
+    date_match = next(filter(None, (re.match(pattern, text, re.ASCII) for pattern in _DATE_PATTERNS)), None)
     if date_match is None:
         raise ValueError(f"{text[:64]!r} is not a time: {_LOCAL_FORMAT_HINT}")
     day = _parse_date(date_match)
@@ -137,7 +134,8 @@ def _parse_date(date_match: re.Match[str]) -> date:
     try:
         if "first" not in parts:
             return date(year, _parse_month(parts["month"]), int(parts["day"]))
-        first, second = int(parts["first"]), int(parts["second"])
+        first = int(parts["first"])
+        second = int(parts["second"])
         if first > 12 or first == second:
             return date(year, second, first)
         month_first = date(year, first, second)
@@ -150,7 +148,6 @@ def _parse_date(date_match: re.Match[str]) -> date:
 
 
 def _parse_month(text: str) -> int:
-    """Return the number of a month. Raises ValueError."""
     if text.isdigit():
         return int(text)
     number = next((number for number, name in enumerate(_MONTH_NAMES, 1) if name.startswith(text.lower())), None)

@@ -19,33 +19,17 @@ DAY: Final[DurationNs] = 24 * HOUR
 
 # ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what users write.
 
-_DURATION_UNITS: Final = {
-    "ns": 1,
-    "us": 1_000,
-    "µs": 1_000,  # micro sign
-    "μs": 1_000,  # Greek mu; Go reads both
-    "ms": MILLISECOND,
-    "s": SECOND,
-    "m": MINUTE,
-    "h": HOUR,
-    "d": DAY,
-    "w": 7 * DAY,
+_UNIT_NAMES: Final = {
+    1: "ns nsec nanosecond nanoseconds",
+    1_000: "us µs μs usec microsecond microseconds",  # Go reads both the micro sign and the Greek mu.
+    MILLISECOND: "ms msec msecs millisecond milliseconds",
+    SECOND: "s sec secs second seconds",
+    MINUTE: "m min mins minute minutes",
+    HOUR: "h hr hrs hour hours",
+    DAY: "d day days",
+    7 * DAY: "w wk wks week weeks",
 }
-_UNITS_BY_NAME: Final = {
-    name: _DURATION_UNITS[unit]
-    for unit, names in {
-        "ns": "ns nsec nanosecond nanoseconds",
-        "us": "us µs μs usec microsecond microseconds",
-        "ms": "ms msec msecs millisecond milliseconds",
-        "s": "s sec secs second seconds",
-        "m": "min mins minute minutes",
-        "h": "h hr hrs hour hours",
-        "d": "d day days",
-        "w": "w wk wks week weeks",
-    }.items()
-    for name in names.split()
-}
-"""The names of units in lower case. An upper-case M is rejected: it could mean minutes or months."""
+_DURATION_UNITS: Final = {name: unit for unit, names in _UNIT_NAMES.items() for name in names.split()}
 _YEAR_NAMES: Final = ("y", "yr", "yrs", "year", "years")
 _SECONDS_PER_UNIT: Final = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 _PART_PATTERN: Final = re.compile(r"([0-9]*)(?:([.,])([0-9]*))?\s*([a-zA-Zµμ]+)(?:[\s,]+(?:and\s+)?(?=[0-9.]))?")
@@ -85,12 +69,16 @@ def parse_duration(text: str, *, years: bool = False) -> DurationNs:
         # The groups are the whole number, the decimal mark, the fraction and the unit. `1,000s` is ambiguous.
         if part is None or not (part[1] or part[3]) or (part[2] == "," and len(part[3]) == 3):
             break
-        unit = _DURATION_UNITS.get(part[4]) or _UNITS_BY_NAME.get(part[4].lower())
+        unit = _DURATION_UNITS.get(part[4].lower())
         fraction = part[3] or ""
         if years and part[4].lower() in _YEAR_NAMES:
             unit = 365 * DAY
-        if unit is None or part[4] == "M":
-            raise ValueError(_unknown_unit_message(quoted, part[4]))
+        if part[4] == "M":
+            raise ValueError(f"{quoted} could mean minutes or months: write m for minutes, or days as in 30d")
+        if unit is None and part[4].lower() in ("mo", "month", "months", *_YEAR_NAMES):
+            raise ValueError(f"{quoted} has no fixed length: write days, as in 30d or 365d")
+        if unit is None:
+            break
         total += int(part[1] or 0) * unit + int(fraction or 0) * unit // 10 ** len(fraction)
         position = part.end()
     if not normalized or position < len(normalized):
@@ -114,14 +102,6 @@ def parse_duration_with_unit(text: str, *, years: bool = False) -> DurationNs:
 def parse_period(text: str) -> DurationNs:
     """Read how long something is kept or valid, or how long ago it was: a duration with units, years among them."""
     return parse_duration_with_unit(text, years=True)
-
-
-def _unknown_unit_message(quoted: str, unit: str) -> str:
-    if unit == "M":
-        return f"{quoted} could mean minutes or months: write m for minutes, or days as in 30d"
-    if unit.lower() in ("mo", "month", "months", *_YEAR_NAMES):
-        return f"{quoted} has no fixed length: write days, as in 30d or 365d"
-    return f"{quoted} is not a duration: {_FORMAT_HINT}"
 
 
 def format_whole_seconds(ns: DurationNs) -> str:
@@ -179,10 +159,7 @@ _MAX_SIZE_BYTES: Final = 1 << 60
 
 
 def parse_size(text: str) -> int:
-    """Return the size in bytes, as `parse_bytes` does, but reject a small number without a unit: `512` probably means
-    megabytes.
-
-    Raises ValueError that says how to write a size."""
+    """Read a size like `parse_bytes`, but reject a small number without a unit: `512` probably means megabytes."""
     size = parse_bytes(text)
     number = text.strip()
     if number.isdigit() and 0 < size < _SIZE_UNITS["MB"]:
@@ -191,9 +168,8 @@ def parse_size(text: str) -> int:
 
 
 def parse_bytes(text: str) -> int:
-    """Return the size in bytes. `512M`, `512MB` and `512MiB` are the same. A number without a unit is in bytes.
-
-    Raises ValueError that says how to write a size."""
+    """Return the size in bytes, which are the default unit. `512M`, `512MB` and `512MiB` are equal. Raises
+    ValueError."""
     match = _SIZE_PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(f"{text[:80]!r} is not a size: write a number with one of B, KB, MB, GB, TB, such as 512MB")

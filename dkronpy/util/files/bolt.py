@@ -4,19 +4,15 @@ A file is an array of pages. Two meta pages, written alternately, point to the r
 is valid. Leaves hold keys with values or buckets. A bucket is another tree, and small ones are stored inside the value.
 Pages that the valid meta page reaches are never overwritten, so a file whose writer died is read as of its last commit.
 
-Source: the page layout of go.etcd.io/bbolt, version 2. Numbers are little-endian, as on the machines that run Dkron or
-etcd.
-"""
+Source: the page layout of go.etcd.io/bbolt, version 2. Numbers are little-endian, as on the usual machines."""
 
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from mmap import mmap
+from mmap import mmap
+from typing import Final, NamedTuple
 
 BoltKeyPath = tuple[bytes, ...]
 """The names of the buckets, outermost first, then the key."""
@@ -76,8 +72,7 @@ class _BoltPage:
 
 
 def read_bolt_entries(data: bytes | mmap) -> Iterator[tuple[BoltKeyPath, bytes]]:
-    """Yield every key with its value, in order within each bucket. Raises BoltError at the latest when it reaches the
-    damage."""
+    """Yield every key with its value, in order within each bucket. Raises BoltError, perhaps after some entries."""
     return _BoltFile(data).entries()
 
 
@@ -85,11 +80,12 @@ class _BoltFile:
     def __init__(self, data: bytes | mmap) -> None:
         self._data = memoryview(data)
         meta = _newest_meta(data)
-        self._page_size, self._pages, self._root = meta.page_size, meta.pages, meta.root
-        if self._pages * self._page_size > len(data):
-            raise BoltError(
-                f"the file is truncated: it has {len(data)} bytes, but {self._pages} pages of {self._page_size} bytes"
-            )
+        self._page_size = meta.page_size
+        self._pages = meta.pages
+        self._root = meta.root
+        if meta.pages * meta.page_size > len(data):
+            expected = f"{meta.pages} pages of {meta.page_size} bytes"
+            raise BoltError(f"the file is truncated: it has {len(data)} bytes, but {expected}")
         self._claimed_pages: set[int] = set()
         """The free pages and the pages read so far. Reaching one of them again means damage, such as a cycle."""
         if meta.freelist != _NO_FREELIST:
@@ -100,7 +96,8 @@ class _BoltFile:
         while stack:
             node = stack.pop()
             if node.kind == _BRANCH_PAGE:
-                stack += [self._read_page(page, _TREE_PAGES, node.bucket) for page in reversed([*_children(node)])]
+                children = [page for _, _, page in _elements(node, _BRANCH_ELEMENT)]
+                stack += [self._read_page(page, _TREE_PAGES, node.bucket) for page in reversed(children)]
                 continue
             for flags, key, value in _leaf_elements(node):
                 if flags & _IS_BUCKET:
@@ -115,9 +112,8 @@ class _BoltFile:
         start = page * self._page_size
         number, kind, count, overflow = _PAGE_HEADER.unpack_from(self._data, start)
         if number != page or kind not in kinds or page + overflow >= self._pages:
-            raise BoltError(
-                f"page {page} is damaged: its header says page {number}, kind {kind}, {overflow} more pages"
-            )
+            header = f"page {number}, kind {kind}, {overflow} more pages"
+            raise BoltError(f"page {page} is damaged: its header says {header}")
         page_ids = range(page, page + 1 + overflow)
         if not self._claimed_pages.isdisjoint(page_ids):
             raise BoltError(f"page {page} is damaged: it is free, or in use in two places")
@@ -177,7 +173,6 @@ def _fnv1a(data: bytes) -> int:
 
 
 def _free_pages(node: _BoltPage) -> list[int]:
-    """Return the pages in a freelist."""
     numbers = node.body[: len(node.body) // 8 * 8].cast("Q")
     first, count = (1, numbers[0]) if node.count == _OVERFLOW_COUNT else (0, node.count)
     if first + count > len(numbers):
@@ -185,22 +180,16 @@ def _free_pages(node: _BoltPage) -> list[int]:
     return numbers[first : first + count].tolist()
 
 
-def _children(node: _BoltPage) -> Iterator[int]:
-    """Yield the pages below a branch."""
-    if node.count * _BRANCH_ELEMENT.size > len(node.body):
+def _elements(node: _BoltPage, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
+    if node.count * layout.size > len(node.body):
         raise BoltError(f"{node.name} is damaged: it has no room for its {node.count} elements")
-    for index in range(node.count):
-        yield _BRANCH_ELEMENT.unpack_from(node.body, index * _BRANCH_ELEMENT.size)[2]
+    return layout.iter_unpack(bytes(node.body[: node.count * layout.size]))
 
 
 def _leaf_elements(node: _BoltPage) -> Iterator[tuple[int, bytes, memoryview]]:
     """Yield a leaf's elements as (flags, key, value)."""
-    if node.count * _LEAF_ELEMENT.size > len(node.body):
-        raise BoltError(f"{node.name} is damaged: it has no room for its {node.count} elements")
-    for index in range(node.count):
-        start = index * _LEAF_ELEMENT.size
-        flags, position, key_size, value_size = _LEAF_ELEMENT.unpack_from(node.body, start)
-        key = start + position
+    for index, (flags, position, key_size, value_size) in enumerate(_elements(node, _LEAF_ELEMENT)):
+        key = index * _LEAF_ELEMENT.size + position
         if key + key_size + value_size > len(node.body):
             raise BoltError(f"{node.name} is damaged: its element {index} extends beyond it")
         value = key + key_size

@@ -1,8 +1,7 @@
 """Parses YAML, JSON and TOML files that users write, such as job definitions and settings.
 
 Values stay as written. Only null, booleans and numbers are more than text: `on`, `12:30`, `0815` and dates stay text,
-as in the core schema of YAML 1.2, and a number such as `1.10` keeps its last zero.
-"""
+as in the core schema of YAML 1.2, and a number such as `1.10` keeps its last zero."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ MAX_ALIASED_VALUES: Final = 200_000
 _SURROGATE_PATTERN: Final = re.compile(r"\\u[dD][89a-fA-F]")
 INVISIBLE_CHARS: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
 """Characters that users copy from web pages together with a name, without seeing them."""
-_SPACE_PATTERN: Final = re.compile(r"\s*")
+_NON_SPACE_PATTERN: Final = re.compile(r"\S")
 _YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
@@ -153,16 +152,10 @@ def _parse_json(text: str) -> Iterator[object]:
         parse_float=VerbatimFloat,
         parse_constant=_reject_constant,
     )
-    position = _skip_space(text, 0)
-    while position < len(text):
-        value, end = decoder.raw_decode(text, position)
+    end = 0
+    while start := _NON_SPACE_PATTERN.search(text, end):
+        value, end = decoder.raw_decode(text, start.start())
         yield value
-        position = _skip_space(text, end)
-
-
-def _skip_space(text: str, position: int) -> int:
-    match = _SPACE_PATTERN.match(text, position)
-    return match.end() if match else position
 
 
 def _dict_without_duplicates(items: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -237,8 +230,7 @@ class _YamlBuilder:
                 yield self._build_value(self._next_event(), 0)
 
     def _build_value(self, event: Any, depth: int) -> Any:
-        """Return the value that begins with an event. Raises yaml.MarkedYAMLError, and FormatError for too many aliases
-        or levels."""
+        """Return the value that begins with an event. Raises yaml.MarkedYAMLError, or FormatError beyond a limit."""
         kind = type(event)
         before = self._value_count
         self._value_count += 1
@@ -339,15 +331,12 @@ _SCALAR_CONSTRUCTORS: Final[dict[str, Callable[[str], object]]] = {
     "tag:yaml.org,2002:int": int,
     "tag:yaml.org,2002:float": VerbatimFloat,
 }
+_FLOAT_PATTERN: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+\.[0-9]*|[0-9]+(?=[eE]))(?:[eE][-+]?[0-9]+)?$")
 SCALAR_RESOLVERS: Final = (
     ("null", re.compile(r"(?:~|null|Null|NULL|)$"), ["~", "n", "N", ""]),
     ("bool", re.compile(r"(?:true|True|TRUE|false|False|FALSE)$"), list("tTfF")),
     ("int", re.compile(r"(?:0|-?[1-9][0-9]{0,999})$"), list("-0123456789")),
-    (
-        "float",
-        re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+\.[0-9]*|[0-9]+(?=[eE]))(?:[eE][-+]?[0-9]+)?$"),
-        list("-+.0123456789"),
-    ),
+    ("float", _FLOAT_PATTERN, list("-+.0123456789")),
     ("merge", re.compile(r"<<$"), ["<"]),
 )
 """The unquoted scalars that are not strings, as (type, pattern, possible first characters)."""

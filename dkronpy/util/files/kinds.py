@@ -13,24 +13,17 @@ _ARCHIVE_MAGICS: Final = (GZIP_MAGIC, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\x
 _BOLTDB_MAGIC: Final = 0xED0CDAED.to_bytes(4, "little")
 _DKRON_SNAPSHOT_PREFIX: Final = b"*3\r\n$3\r\nset\r\n"
 RAFT_FILE_HINT: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
+_CRON_NAME_PATTERN: Final = r"@(reboot|yearly|annually|monthly|weekly|daily|midnight|hourly)"
 _HINTS_BY_FIRST_LINE: Final = (
-    (
-        re.compile(
-            r"@(reboot|yearly|annually|monthly|weekly|daily|midnight|hourly)\s+\S|[*\d][\d*/,~-]*(\s+[\w*/,~#-]+){4}\s"
-        ),
-        "a crontab: use dkron import crontab {}",
-    ),
-    (re.compile(r"\[(Unit|Timer|Service|Install)\]"), "a unit of systemd: use dkron import systemd {}"),
-    (re.compile(r"command\[[^\]]+\]\s*="), "a configuration of NRPE: use dkron import nrpe {}"),
-    (re.compile(r"BEGIN:VCALENDAR", re.IGNORECASE), "a calendar: use dkron calendar set NAME --icalendar {}"),
+    (_CRON_NAME_PATTERN + r"\s+\S|[*\d][\d*/,~-]*(\s+[\w*/,~#-]+){4}\s", "a crontab: use dkron import crontab {}"),
+    (r"\[(Unit|Timer|Service|Install)\]", "a unit of systemd: use dkron import systemd {}"),
+    (r"command\[[^\]]+\]\s*=", "a configuration of NRPE: use dkron import nrpe {}"),
+    (r"(?i)BEGIN:VCALENDAR", "a calendar: use dkron calendar set NAME --icalendar {}"),
 )
-_AGENT_CONFIG_HINT: Final = "a configuration of an agent: use dkron agent --config {}"
 _HINTS_BY_KEY: Final = {
     "apiVersion": "a Kubernetes manifest: use dkron import kubernetes {}",
     "services": "a Docker Compose file, which has no jobs: use docker compose -f {} up",
-    "data-dir": _AGENT_CONFIG_HINT,
-    "data_dir": _AGENT_CONFIG_HINT,
-    "server": _AGENT_CONFIG_HINT,
+    **dict.fromkeys(("data-dir", "data_dir", "server"), "a configuration of an agent: use dkron agent --config {}"),
     "job_groups": "a configuration of dsari: use dkron import dsari with its directory",
 }
 """Top-level keys that jobs don't have, and that therefore identify another kind of file."""
@@ -62,12 +55,11 @@ def kind_of_text(text: str, name: str) -> str:
     lines = text[:10_000].splitlines()
     # Comments and a crontab's variables can come first.
     first = next((line.strip() for line in lines if line.strip() and not re.match(r"\s*(#|;|\w+\s*=)", line)), "")
-    return next((hint.format(name) for pattern, hint in _HINTS_BY_FIRST_LINE if pattern.match(first)), "")
+    return next((hint.format(name) for pattern, hint in _HINTS_BY_FIRST_LINE if re.match(pattern, first)), "")
 
 
 def kind_of_document(value: object, name: str) -> str:
-    """Return what a YAML or JSON file is and which command reads it, from one of its documents; "" if it may be a
-    job."""
+    """Return what the file with this YAML or JSON document is and which command reads it; "" if it may be a job."""
     keys = cast("dict[Any, Any]", value).keys() if isinstance(value, dict) else set[Any]()
     if "schedule" in keys or "executor" in keys:  # This is a job, even if it has one of the other keys by mistake.
         return ""

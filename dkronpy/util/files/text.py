@@ -20,8 +20,7 @@ _BYTE_ORDER_MARKS: Final = (
 
 
 class FormatError(ValueError):
-    """Raised for a file with an invalid format. The message has the place in the file and the fix, but not the file's
-    name."""
+    """Raised for a file with an invalid format. The message has the place and the fix, but not the file's name."""
 
 
 def read_text(path: Path) -> str:

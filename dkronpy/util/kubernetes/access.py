@@ -1,5 +1,4 @@
-"""Finds the address of Kubernetes' API server and the credentials for it: in a kubeconfig, or in the service account of
-the pod that this process runs in."""
+"""Finds the address of Kubernetes' API server and its credentials, in a kubeconfig or the pod's service account."""
 
 from __future__ import annotations
 
@@ -189,5 +188,6 @@ def _load_tls_context(cluster: _KubeCluster, user: _KubeUser, folder: Path) -> s
         except OSError as error:  # without the random directory, callers can recognise a repeated error
             raise OSError(str(error).replace(f"{temporary}/", "")) from error
     if cluster.insecure_skip_tls_verify:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
     return context

@@ -58,7 +58,8 @@ class KubernetesRetryPolicy:
             self._deadline = min(self._deadline, time.monotonic() + self._forbidden_seconds)
             return time.monotonic() < self._deadline
         if error.is_transient:
-            self._forbidden_seconds, self._deadline = _FORBIDDEN_RETRY_AFTER_OUTAGE_SECONDS, math.inf
+            self._forbidden_seconds = _FORBIDDEN_RETRY_AFTER_OUTAGE_SECONDS
+            self._deadline = math.inf
         return error.is_transient
 
 
@@ -84,9 +85,8 @@ class KubernetesClient:
             headers = {"Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"}
             if token := self._access.token:
                 headers["Authorization"] = f"Bearer {token}"
-            response = await self._session.request(
-                method, self._access.url + path, params=query, data=data, headers=headers
-            )
+            url = self._access.url + path
+            response = await self._session.request(method, url, params=query, data=data, headers=headers)
             if response.status < 400:
                 return response
             async with response:

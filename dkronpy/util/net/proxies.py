@@ -41,7 +41,8 @@ def explain_proxy_error(error: BaseException) -> str:
         case InvalidProxyError():
             return str(error)
         case aiohttp.ClientProxyConnectionError():
-            return f"no connection to the proxy {join_host_port(error.host, error.port)}: {explain_connection_error(error.os_error)}"
+            address = join_host_port(error.host, error.port)
+            return f"no connection to the proxy {address}: {explain_connection_error(error.os_error)}"
         case aiohttp.ClientHttpProxyError(status=407):
             return "the proxy answered 407: check the login in https_proxy"
         case aiohttp.ClientHttpProxyError():
@@ -85,8 +86,7 @@ def _is_local(host: str) -> bool:
 
 
 def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
-    """Return whether an entry of `no_proxy` matches. An entry is `*`, a network, or a domain or an address with an
-    optional port."""
+    """Return whether an entry of `no_proxy` matches: `*`, a network, or a domain or address with an optional port."""
     if entry == "*" or _is_in_network(host, entry):
         return True
     try:

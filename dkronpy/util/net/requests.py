@@ -6,7 +6,7 @@ import re
 from typing import Final
 from urllib.parse import quote, urlsplit
 
-import aiohttp
+from aiohttp import ClientHandlerType, ClientRequest, ClientResponse
 from yarl import URL
 
 MAX_HEADER_BYTES: Final = 1 << 16
@@ -24,9 +24,7 @@ def verbatim_url(url: str) -> URL:
     return URL(str(server) + quote(target, safe="%/?:@!$&'()*+,;=", errors="surrogateescape"), encoded=True)
 
 
-async def verbatim_url_middleware(
-    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
-) -> aiohttp.ClientResponse:
+async def verbatim_url_middleware(request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
     """Apply `verbatim_url` to each request, including redirects. The session must turn off `requote_redirect_url`."""
     request.url = verbatim_url(str(request.url))
     return await send(request)

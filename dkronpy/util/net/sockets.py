@@ -10,11 +10,9 @@ from urllib.parse import urlsplit
 ALL_IPV4: Final = "0.0.0.0"
 ALL_INTERFACES: Final = "::"
 """All interfaces, by IPv6 and by IPv4."""
-_CONNECT_TIMEOUT_SECONDS: Final = 5.0
 
 
 def address_family(host: str) -> socket.AddressFamily:
-    """Return the address family of an IP address."""
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
@@ -40,7 +38,7 @@ def bind_socket(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STRE
     return sock
 
 
-async def probe_connection(url: str, timeout_seconds: float = _CONNECT_TIMEOUT_SECONDS) -> str | None:
+async def probe_connection(url: str, timeout_seconds: float = 5.0) -> str | None:
     """Try to connect to the URL's host and port. Return why that failed, or None if it worked."""
     address = urlsplit(url)
     try:

@@ -6,15 +6,12 @@ import logging
 import os
 import ssl
 from functools import cache
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
 from dkronpy.util.files.text import FileVersion, file_version
 from dkronpy.util.threads import StallSafeReader
 
-if TYPE_CHECKING:
-    import socket
-
-    OptionalPath = str | os.PathLike[str] | None
+OptionalPath = str | os.PathLike[str] | None
 
 log = logging.getLogger(__name__)
 
@@ -125,26 +122,9 @@ class _ReloadingContext(ssl.SSLContext):
 
     reloader: _ContextReloader
 
-    def wrap_bio(
-        self,
-        incoming: ssl.MemoryBIO,
-        outgoing: ssl.MemoryBIO,
-        server_side: bool = False,
-        server_hostname: str | bytes | None = None,
-        session: ssl.SSLSession | None = None,
-    ) -> ssl.SSLObject:
+    def wrap_bio(self, *args: Any, **kwargs: Any) -> ssl.SSLObject:
         """Wrap a connection of asyncio, which uses memory buffers instead of a socket."""
-        return self.reloader.context().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
+        return self.reloader.context().wrap_bio(*args, **kwargs)
 
-    def wrap_socket(
-        self,
-        sock: socket.socket,
-        server_side: bool = False,
-        do_handshake_on_connect: bool = True,
-        suppress_ragged_eofs: bool = True,
-        server_hostname: str | bytes | None = None,
-        session: ssl.SSLSession | None = None,
-    ) -> ssl.SSLSocket:
-        return self.reloader.context().wrap_socket(
-            sock, server_side, do_handshake_on_connect, suppress_ragged_eofs, server_hostname, session
-        )
+    def wrap_socket(self, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        return self.reloader.context().wrap_socket(*args, **kwargs)

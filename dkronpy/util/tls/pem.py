@@ -57,9 +57,8 @@ def check_validity_period(label: str, certificate: x509.Certificate) -> None:
     if now > ends:
         raise BadCertificateError(f"{label} expired on {format_utc_time(ends)}: renew it")
     if now < begins:
-        raise BadCertificateError(
-            f"{label} is not valid before {format_utc_time(begins)}, and it is {format_utc_time(now)} on this node: wait, or correct the clock"
-        )
+        problem = f"is not valid before {format_utc_time(begins)}, and it is {format_utc_time(now)} on this node"
+        raise BadCertificateError(f"{label} {problem}: wait, or correct the clock")
 
 
 def format_utc_time(moment: datetime) -> str:

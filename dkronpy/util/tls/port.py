@@ -7,12 +7,13 @@ import logging
 import socket
 import ssl
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.threads import DaemonThreadPool
@@ -37,20 +38,16 @@ class PortGuard(Protocol):
     @property
     def accepting(self) -> ssl.SSLContext:
         """The context for the next connection."""
-        ...
 
     def refusal(self, request: web.Request) -> web.Response | None:
         """Return the response to a caller that is not admitted; None for others."""
-        ...
 
 
 def install_guard(app: web.Application, guard: PortGuard) -> None:
     """Make an application serve only the callers that the guard admits. Call this before the application starts."""
 
     @web.middleware
-    async def admit(
-        request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
-    ) -> web.StreamResponse:
+    async def admit(request: web.Request, handler: Handler) -> web.StreamResponse:
         refusal = guard.refusal(request)
         return await handler(request) if refusal is None else refusal
 
@@ -187,23 +184,16 @@ class CertificateReloader(Generic[_CertificatesT]):
     def expiry_warnings(self) -> list[str]:
         """Return warnings about certificates that expire soon, and about invalid files that would fail a restart."""
         now = self._now()
-        expiring = [
-            f"{name} expires on {format_utc_time(end)}: renew it"
-            for _, name, end in self._certificates.expiries
-            if now < end < now + EXPIRY_WARNING_PERIOD
-        ]
+        soon = (each for each in self._certificates.expiries if now < each.at < now + EXPIRY_WARNING_PERIOD)
+        expiring = [f"{each.description} expires on {format_utc_time(each.at)}: renew it" for each in soon]
         if self._load_error is not None:
-            expiring.append(
-                f"the new {self._kind} certificate is invalid, the old one stays in use: {self._load_error}"
-            )
+            problem = f"the new {self._kind} certificate is invalid, the old one stays in use"
+            expiring.append(f"{problem}: {self._load_error}")
         return expiring
 
     def _expired(self) -> list[str]:
-        return [
-            f"{name} expired on {format_utc_time(end)}: renew it"
-            for _, name, end in self._certificates.expiries
-            if end <= self._now()
-        ]
+        expired = (each for each in self._certificates.expiries if each.at <= self._now())
+        return [f"{each.description} expired on {format_utc_time(each.at)}: renew it" for each in expired]
 
     async def watch(self) -> None:
         """Use new files, and warn before certificates expire, until cancelled."""
@@ -216,8 +206,7 @@ class CertificateReloader(Generic[_CertificatesT]):
         await run_periodically(reload_and_log, RELOAD_INTERVAL_SECONDS)
 
     def reload(self) -> None:
-        """Use the files for new connections if they have changed and are valid. Until then, the old ones stay in
-        use."""
+        """Use the files for new connections if they have changed and are valid."""
         try:
             content = self._read()
         except BadCertificateError as error:
@@ -231,11 +220,8 @@ class CertificateReloader(Generic[_CertificatesT]):
             self._load_error = str(error)
         else:
             self._load_error = None
-            log.info(
-                "the new %s certificate is in use; it expires on %s",
-                self._kind,
-                format_utc_time(self._certificates.expiries[0].at),
-            )
+            expires = format_utc_time(self._certificates.expiries[0].at)
+            log.info("the new %s certificate is in use; it expires on %s", self._kind, expires)
 
     def log_problems(self) -> None:
         """Log faults and warnings when they change, and once a day."""
@@ -243,7 +229,8 @@ class CertificateReloader(Generic[_CertificatesT]):
         warnings = self.warnings()
         if [*expired, *warnings] == self._logged and time.monotonic() - self._logged_at < REMINDER_INTERVAL_SECONDS:
             return
-        self._logged, self._logged_at = [*expired, *warnings], time.monotonic()
+        self._logged = [*expired, *warnings]
+        self._logged_at = time.monotonic()
         for text in expired:
             log.error("%s", text)
         for text in warnings:

@@ -108,8 +108,7 @@ MAX_ABSENCE_DAYS: Final = 30
 
 
 def make_user_key(issuer: str, subject: str) -> str:
-    """Return the key of a user's record. For a user named by a proxy, the issuer is empty and the subject is the
-    name."""
+    """Return the key of a user's record. For a proxy's user, the issuer is empty and the subject is the name."""
     return hash_token(f"{issuer}\n{subject}")[:32]
 
 
@@ -220,14 +219,11 @@ class AcknowledgeLink(msgspec.Struct, frozen=True, gc=False):
     @classmethod
     def from_token(cls, secret: LinkSecret, job: str, token: str) -> Self | None:
         """Return the link that a token stands for; None if its signature is wrong."""
-        parts = _ACKNOWLEDGE_TOKEN_PATTERN.fullmatch(token)
+        parts = re.fullmatch(r"([0-9a-f]{1,16})\.([0-9a-f]{1,8})\.([\w-]*)\.[\w-]+", token)
         if parts is None or not job.isprintable():
             return None
         link = cls(job, int(parts[1], 16), int(parts[2], 16), parts[3])
         return link if _equals_in_constant_time(link.to_token(secret), token) else None
-
-
-_ACKNOWLEDGE_TOKEN_PATTERN: Final = re.compile(r"([0-9a-f]{1,16})\.([0-9a-f]{1,8})\.([\w-]*)\.[\w-]+")
 
 
 def _sign(secret: LinkSecret, *fields: object) -> str:

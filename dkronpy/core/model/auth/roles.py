@@ -21,6 +21,7 @@ from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, List, MapKey, Name, Text, TextMap
+from dkronpy.core.values.units import TimeNs
 
 # ---- Who may do what. `Access.allows` is the only place that decides it.
 
@@ -107,14 +108,12 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     concurrency_groups: Patterns = ()
     """The concurrency groups that its jobs may name; none means the same as for `channels`."""
     groups: Patterns = ()
-    """Groups of the identity provider whose members have this role. `user:NAME` stands for one person, `*` for
-    everybody."""
-    since: Annotated[int, READ_ONLY] = 0
+    """Groups of the identity provider whose members have this role. `user:NAME` is one user, `*` everybody."""
+    since: Annotated[TimeNs, READ_ONLY] = 0
     by: Annotated[str, READ_ONLY] = ""
 
     @property
     def covers_all_jobs(self) -> bool:
-        """Whether the role covers every job."""
         return not (self.jobs or self.owners or self.metadata)
 
     @property
@@ -138,22 +137,16 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
         """Whether the role grants the permission for the jobs that it covers."""
         if permission in GLOBAL_PERMISSIONS and not self.covers_all_jobs:
             return False
-        if permission is Permission.OUTPUT and not self._shows_output:
+        shows_output = self.level is not RoleLevel.VIEWER if self.output is None else self.output
+        if permission is Permission.OUTPUT and not shows_output:
             return False
-        if permission in (Permission.EDIT_ALL, Permission.ADMIN) and self._limits_jobs:
+        has_limits = self.executors or self.users or self.tags or self.channels or self.concurrency_groups
+        if permission in (Permission.EDIT_ALL, Permission.ADMIN) and has_limits:
             return False
         if permission is Permission.ADMIN and self.output is False:
             return False
         least = _MIN_LEVELS.get(permission)
         return least is None or _LEVELS.index(self.level) >= _LEVELS.index(least)
-
-    @property
-    def _limits_jobs(self) -> bool:
-        return bool(self.executors or self.users or self.tags or self.channels or self.concurrency_groups)
-
-    @property
-    def _shows_output(self) -> bool:
-        return self.level is not RoleLevel.VIEWER if self.output is None else self.output
 
 
 def matches_any(text: str, patterns: Iterable[str]) -> bool:
@@ -177,12 +170,8 @@ class Access:
     """The permissions that hold for every job. This is a fast path, because each request asks several times."""
 
     def __post_init__(self) -> None:
-        granting = {
-            permission: tuple(role for role in self.roles if role.grants(permission)) for permission in Permission
-        }
-        everywhere = frozenset(
-            permission for permission, roles in granting.items() if any(role.covers_all_jobs for role in roles)
-        )
+        granting = {each: tuple(role for role in self.roles if role.grants(each)) for each in Permission}
+        everywhere = frozenset(each for each in Permission if any(role.covers_all_jobs for role in granting[each]))
         object.__setattr__(self, "_granting_roles", granting)
         object.__setattr__(self, "_granted_for_all", everywhere)
 
@@ -244,8 +233,6 @@ def _role_refusals(role: Role, old: Job | None, new: Job) -> list[Refusal]:
 
 def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the fields by which a role does not cover a job."""
-    if role.covers(job.name, job):
-        return
     if role.jobs and not matches_any(job.name, role.jobs):
         yield "name", _describe_allowed(role, role.jobs)
     if role.owners and not matches_any(job.owner, role.owners):
@@ -317,15 +304,11 @@ def _http_refusals(config: HttpConfig, why: str) -> Iterator[Refusal]:
 
 
 def _is_allowed_user(config: ShellConfig, allowed: Sequence[str]) -> bool:
-    """Whether a job runs as an allowed user. It may only have another group than the user's own if that is allowed,
-    too, as in `team-a:backup`."""
+    """Whether a job runs as an allowed user, and with that user's own group or an allowed one (`team-a:backup`)."""
     for pattern in allowed:
         user, _, group = pattern.partition(":")
-        if (
-            config.user
-            and matches_any(config.user, (user,))
-            and (not config.group or matches_any(config.group, (group,)))
-        ):
+        is_allowed_group = not config.group or matches_any(config.group, (group,))
+        if config.user and matches_any(config.user, (user,)) and is_allowed_group:
             return True
     return False
 

@@ -12,6 +12,7 @@ from functools import cache
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.options import ExecutorConfigError
@@ -44,7 +45,6 @@ class AllowedCommand(NamedTuple):
         return line in self.shell_lines or (is_plain and _words_match(line.split(), self.words))
 
     def allows_variable(self, name: str, value: str) -> bool:
-        """Return whether a job with this command may set a variable to this value."""
         return name in self.variables and fnmatchcase(value, self.variables[name])
 
 
@@ -70,16 +70,13 @@ def _words_match(words: Sequence[str], patterns: Sequence[str]) -> bool:
     if len(patterns) > 1 and patterns[-1] == "*":
         patterns = patterns[:-1]
         words = words[: len(patterns)]
-    return (
-        len(words) == len(patterns)
-        and _program_matches(words[0], patterns[0])
-        and all(map(fnmatchcase, words[1:], patterns[1:]))
-    )
+    if len(words) != len(patterns):
+        return False
+    return _program_matches(words[0], patterns[0]) and all(map(fnmatchcase, words[1:], patterns[1:]))
 
 
 def _program_matches(path: str, pattern: str) -> bool:
-    """Return whether a path matches a pattern. A wildcard never matches `/` or `..`, so it can't leave its
-    directory."""
+    """Return whether a path matches. A wildcard never matches `/` or `..`, so it can't leave its directory."""
     parts = path.split("/")
     globs = pattern.split("/")
     return len(parts) == len(globs) and all(
@@ -166,7 +163,7 @@ class NodeLimits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         limits = self
         for setting in ("commands", "users", "executors"):
             if len(msgspec.json.encode(limits)) > MAX_ANNOUNCED_BYTES:
-                limits = msgspec.structs.replace(limits, **{setting: None})
+                limits = replace(limits, **{setting: None})
         return limits
 
 

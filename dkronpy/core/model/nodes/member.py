@@ -7,6 +7,7 @@ from enum import IntEnum, StrEnum
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
@@ -57,7 +58,6 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return [name for name in self._announced_executors if name[:1] != "-"]
 
     def can_run(self, executor: str) -> bool:
-        """Return whether the node can run jobs with this executor now."""
         if self.limits is not None and self.limits.executor_refusal(executor):
             return False
         return executor in BUILT_IN_EXECUTORS or executor in self.executors
@@ -76,16 +76,14 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return announced.split(",") if announced else ()
 
     def with_status(self, status: MemberStatus) -> Member:
-        return msgspec.structs.replace(self, status=status)
+        return replace(self, status=status)
 
 
 def with_limits(members: Sequence[Member], limits: Mapping[str, NodeLimits]) -> Sequence[Member]:
     """Return the members with their limits, which are given by name."""
     if not limits:
         return members
-    return [
-        msgspec.structs.replace(node, limits=limits[node.name]) if node.name in limits else node for node in members
-    ]
+    return [replace(node, limits=limits[node.name]) if node.name in limits else node for node in members]
 
 
 class PeerState(StrEnum):
@@ -110,10 +108,8 @@ class Peer(msgspec.Struct, frozen=True, gc=False):
 
 
 def split_tag_count(value: str) -> tuple[str, int | None]:
-    """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), `web` gives
-    ("web", None).
-
-    Raises ValueError if the text after the last colon is not a whole number."""
+    """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), and `web` gives
+    ("web", None). Raises ValueError if the count is not a whole number."""
     text, colon, digits = value.rpartition(":")
     if not colon:
         return value, None

@@ -48,7 +48,6 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
 
     @property
     def secret_names(self) -> set[str]:
-        """The names of the secrets that the execution needs."""
         texts = options_with_secrets(self.executor, self.config).values()
         return {name for text in (*texts, *self.overrides.values()) if "{{" in text for name in find_secret_names(text)}
 
@@ -257,16 +256,7 @@ def split_into_parts(data: bytes) -> Iterator[tuple[bytes, bool]]:
         yield data[start : start + MAX_PART_BYTES], start + MAX_PART_BYTES >= len(data)
 
 
-ToNode: TypeAlias = (
-    Attach | LeaseGrant | DispatchBatch | KillExecution | ResultsStored | OutputStored | MigrationRequestPart
-)
-ToLeader: TypeAlias = (
-    Inventory
-    | LeaseRequest
-    | DispatchRejected
-    | ExecutionStarted
-    | OutputPart
-    | ExecutionEnded
-    | MigrationResponsePart
-    | MigrationRequestFailed
-)
+_Acknowledgement: TypeAlias = ResultsStored | OutputStored
+_ExecutionReport: TypeAlias = DispatchRejected | ExecutionStarted | OutputPart | ExecutionEnded
+ToNode: TypeAlias = Attach | LeaseGrant | DispatchBatch | KillExecution | _Acknowledgement | MigrationRequestPart
+ToLeader: TypeAlias = Inventory | LeaseRequest | _ExecutionReport | MigrationResponsePart | MigrationRequestFailed

@@ -46,9 +46,7 @@ def leader_refusal_reason(followed: StoreId | None, offered: StoreId, members: I
         return "the cluster was recovered without this leader" if outdated else None
     # An agent may change clusters once its own has no server left. Otherwise it would be useless after all servers were
     # set up anew.
-    servers = generations_by_member(
-        followed.cluster, (member for member in members if member.is_alive and member.is_server)
-    )
+    servers = generations_by_member(followed.cluster, (node for node in members if node.is_alive and node.is_server))
     if current := sorted(name for name, generation in servers.items() if generation >= followed.generation):
         return f"the node belongs to another cluster, that of {', '.join(current)}"
     return None

@@ -150,8 +150,7 @@ _PORT_PATTERN: Final = r"(?:\bport[ =]|\|:|', |/127\.0\.0\.1:)(\d{1,5})\b"
 
 
 def _find_unreachable(line: str) -> tuple[str, str]:
-    """Return what a line reports as unreachable: (remote host, ""), ("", local port or socket), or two empty
-    strings."""
+    """Return what a line reports as unreachable, as (remote host, local port or socket). At most one is set."""
     match = re.search(_ENDPOINT_PATTERN, line)
     if match is None or re.search(_PROXY_PATTERN, line):
         return "", ""

@@ -10,6 +10,7 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -275,7 +276,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def without_details(self) -> Execution:
         """The execution without the details of its result, for a store that has no room for them."""
-        return msgspec.structs.replace(
+        return replace(
             self,
             error="",
             ended_by="",

@@ -64,7 +64,8 @@ def describe_obstacle(obstacle: Obstacle) -> str:
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
-        return f"it would not have run anyway: {explain_reason(Execution('', 0, state=State.SKIPPED, reason=obstacle.otherwise))}"
+        skipped = Execution("", 0, state=State.SKIPPED, reason=obstacle.otherwise)
+        return f"it would not have run anyway: {explain_reason(skipped)}"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
     if obstacle.ahead:

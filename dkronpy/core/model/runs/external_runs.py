@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import Usage
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -53,7 +54,7 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         report of the end counts."""
         if self.finished is not None:
             return self
-        return msgspec.structs.replace(
+        return replace(
             self if other.finished is None else other,
             group=self.group,
             at=self.at,
@@ -97,19 +98,18 @@ class RunPing(msgspec.Struct, frozen=True):
     """The size of the output that came with the ping, in bytes. Only its end may have been kept."""
 
     def apply_to(self, report: HostReport | None) -> HostReport | None:
-        """Return the run's report, updated with this ping, or None if the ping adds nothing. Pass None for a new
-        run."""
+        """Return the run's report (None for a new run) updated with this ping, or None if the ping adds nothing."""
         if report is None:
             if not (self.start or self.end):
                 return None
             report = HostReport(0, self.at, self.host, started=self.at if self.start else None, by=PING_REPORTER)
         elif self.start or report.finished is not None:
             return None
-        report = msgspec.structs.replace(report, output_size=report.output_size + self.size)
+        report = replace(report, output_size=report.output_size + self.size)
         if not self.end:
             return report
         error = "its host reported a failure" if self.exit_code is None else ""
-        return msgspec.structs.replace(report, finished=self.at, exit_code=self.exit_code, error=error)
+        return replace(report, finished=self.at, exit_code=self.exit_code, error=error)
 
     def begins_new_run(self, last: HostReport | None) -> bool:
         """Return whether the ping belongs to a new run, and not to the job's `last` one."""

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final
 
 import msgspec
@@ -43,12 +42,10 @@ class OutputMarks:
 
     def encode(self) -> bytes:
         """Return the stored form, in which most marks take two bytes. It is empty if there are no lines."""
-        return msgspec.msgpack.encode([self.lines, self.step, *self._differences()]) if self.lines else b""
-
-    def _differences(self) -> Iterator[int]:
-        for (line, second), (last_line, last_second) in zip(self.marks, [(0, 0), *self.marks], strict=False):
-            yield line - last_line
-            yield second - last_second
+        differences: list[int] = []
+        for (last_line, last_second), (line, second) in pairwise([(0, 0), *self.marks]):
+            differences += (line - last_line, second - last_second)
+        return msgspec.msgpack.encode([self.lines, self.step, *differences]) if self.lines else b""
 
     @classmethod
     def decode(cls, data: bytes) -> OutputMarks:

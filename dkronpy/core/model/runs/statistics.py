@@ -12,6 +12,7 @@ import struct
 from collections.abc import Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -71,7 +72,7 @@ class RunStatistics(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Return a copy with one more observation, and without the observations up to number `digested`."""
         dropped = max(digested + 1 - self.first_recent, 0) * _OBSERVATION_FORMAT.size
         recent = self.recent[dropped:] + _OBSERVATION_FORMAT.pack(duration / 1e9, latency / 1e9)
-        return msgspec.structs.replace(
+        return replace(
             self,
             observed=self.observed + 1,
             run_time=self.run_time + duration,
@@ -84,9 +85,7 @@ class RunStatistics(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         counters = ("changes", "timed_out", "killed", "lost", "observed", "run_time", "latency", "cpu")
         totals = {name: getattr(self, name) + getattr(new, name) - getattr(old, name) for name in counters}
         recent = self.recent + b"".join(_OBSERVATION_FORMAT.pack(*pair) for pair in new.recent_after(old.observed))
-        return msgspec.structs.replace(
-            self, recent=recent[-MAX_RECENT_OBSERVATIONS * _OBSERVATION_FORMAT.size :], **totals
-        )
+        return replace(self, recent=recent[-MAX_RECENT_OBSERVATIONS * _OBSERVATION_FORMAT.size :], **totals)
 
 
 class JobStatistics(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

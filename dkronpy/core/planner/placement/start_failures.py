@@ -63,14 +63,9 @@ class StartFailures:
 
     def failing_nodes(self, now: TimeNs) -> dict[str, str]:
         """Return the nodes that fail all starts, with the newest reason."""
-        streaks = self._streaks.items()
-        recent = {
-            node: reason
-            for node, (length, reason, at) in streaks
-            if length >= FAILED_STARTS_THRESHOLD and now - at < FAILURE_MEMORY_NS
-        }
+        failing = {node: streak for node, streak in self._streaks.items() if streak.length >= FAILED_STARTS_THRESHOLD}
+        recent = {node: streak.reason for node, streak in failing.items() if now - streak.at < FAILURE_MEMORY_NS}
         return recent | self.without_runner
 
     def forget_job(self, job: str) -> None:
-        """Forget which nodes have refused a deleted job."""
         self._refusing.pop(job, None)

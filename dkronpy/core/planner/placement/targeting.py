@@ -11,7 +11,7 @@ from typing import Final
 from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
-from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger, execution_id
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 
@@ -31,19 +31,15 @@ def matching_node_names(tags: Mapping[str, str], members: Iterable[Member]) -> l
 
 def expected_members(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]:
     """Return the members that have every tag and are present or may come back, sorted by name."""
-    return sorted(
-        (member for member in _with_tags(tags, members) if member.status in EXPECTED_STATUSES), key=lambda m: m.name
-    )
+    expected = (member for member in _with_tags(tags, members) if member.status in EXPECTED_STATUSES)
+    return sorted(expected, key=lambda member: member.name)
 
 
 def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor, and whose limits allow the job."""
-    executor = job.executor
-    config = job.executor_config
-    with_executor = (
-        members if executor in UNIVERSAL_EXECUTORS else [member for member in members if member.can_run(executor)]
-    )
-    return [member for member in with_executor if member.limits is None or not member.refusal(executor, config)]
+    if job.executor not in UNIVERSAL_EXECUTORS:
+        members = [node for node in members if node.can_run(job.executor)]
+    return [node for node in members if node.limits is None or not node.refusal(job.executor, job.executor_config)]
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
@@ -102,16 +98,12 @@ class CandidateNodes:
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None]
-        self._options = sorted(
-            {option for node in members if node.limits is not None for option in node.limits.checked_options}
-        )
+        self._options = sorted({option for node in members if node.limits for option in node.limits.checked_options})
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
 
     def is_current(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
         """Return whether the nodes have not changed."""
-        return (
-            self._members == members and self._drained == frozenset(drained) and self._reachable == frozenset(reachable)
-        )
+        return self._members == members and self._drained == set(drained) and self._reachable == set(reachable)
 
     def knows(self, name: str) -> bool:
         """Return whether gossip knows a node of this name, in any state."""
@@ -135,21 +127,17 @@ class CandidateNodes:
     def _match(self, job: Job, counts: Sequence[int]) -> MatchingNodes:
         alive: list[str] = []
         absent: list[tuple[str, str]] = []
-        for member in sorted(_with_tags(job.tags, capable_members(job, self._members)), key=lambda member: member.name):
+        for member in expected_members(job.tags, capable_members(job, self._members)):
             if member.is_alive and member.name not in self._drained:
                 alive.append(member.name)
-            if member.name in self._drained and member.status in EXPECTED_STATUSES:
+            if member.name in self._drained:
                 absent.append((member.name, "drained"))
-            elif member.status in EXPECTED_STATUSES and not (member.is_alive and member.name in self._reachable):
+            elif not (member.is_alive and member.name in self._reachable):
                 # Gossip can report that a node has stopped before its session has ended.
                 absent.append((member.name, ""))
         if job.executor not in BUILT_IN_EXECUTORS:
-            lost = (
-                member
-                for member in self._members
-                if member.has_lost_executor(job.executor) and member.status in EXPECTED_STATUSES
-            )
-            absent += [(member.name, "without the executor") for member in _with_tags(job.tags, lost)]
+            lost = _with_tags(job.tags, (node for node in self._members if node.has_lost_executor(job.executor)))
+            absent += [(node.name, "without the executor") for node in lost if node.status in EXPECTED_STATUSES]
         refusing = tuple(
             (member.name, reason)
             for member in expected_members(job.tags, self._limited)
@@ -169,21 +157,18 @@ _PREVIOUS_RUN_VARIABLES: Final = {
     for prefix in ("PREVIOUS", "PREVIOUS_GOOD", "PREVIOUS_BAD")
 }
 
-AUTOMATIC_VARIABLES: Final = frozenset(
-    [
-        *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
-        *("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
-        *("TRIGGER_TYPE", "TRIGGER_KIND", "TRIGGER_BY", "TRIGGER_DESCRIPTION", "TRIGGER_DATA"),
-        *(key for keys in _PREVIOUS_RUN_VARIABLES.values() for key in keys),
-    ]
+AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
+    ("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
+    ("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
+    ("TRIGGER_TYPE", "TRIGGER_KIND", "TRIGGER_BY", "TRIGGER_DESCRIPTION", "TRIGGER_DATA"),
+    *_PREVIOUS_RUN_VARIABLES.values(),
 )
-"""The names of all these variables. Nodes that limit commands accept no others, so add a name one release before its
-variable."""
+"""Nodes that limit commands accept no other variables, so add a name here one release before it is set."""
 
 
 def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
-    run = execution_id(execution.group, execution.attempt, execution.node)
+    run = execution.id
     env = {
         "DKRON_JOB_NAME": job.name,
         "DKRON_EXECUTION_ID": run,
@@ -218,8 +203,7 @@ def _strip_nul(text: str) -> str:
 
 
 def _add_previous_runs(env: dict[str, str], state: JobState) -> None:
-    """Add the job's last execution, its last success and its last failure: PREVIOUS_…, PREVIOUS_GOOD_…,
-    PREVIOUS_BAD_…."""
+    """Add the job's last execution (PREVIOUS_…), success (PREVIOUS_GOOD_…) and failure (PREVIOUS_BAD_…)."""
     last = last_finished_execution(state)
     for summary, prefix in ((state.last_good, "PREVIOUS_GOOD"), (state.last_bad, "PREVIOUS_BAD")):
         if summary is None:

@@ -67,13 +67,8 @@ class RunQueue:
 
     def candidates(self, jobs: Mapping[str, Job]) -> list[str]:
         """Return the jobs whose queued runs may be able to start. `jobs` has the current definitions."""
-        if not self._without_node:
-            return list(self.by_job)
-        return [
-            name
-            for name in self.by_job
-            if name not in self._without_node or self._without_node[name] is not jobs.get(name)
-        ]
+        stuck = {name for name, job in self._without_node.items() if job is jobs.get(name)}
+        return [name for name in self.by_job if name not in stuck] if stuck else list(self.by_job)
 
     def acquire_slot(self, name: str) -> None:
         """Take a slot in a concurrency group; "" is none."""
@@ -115,9 +110,5 @@ class RunQueue:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
         whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]
-        return (
-            -job.priority - max(now - first, 0) // PRIORITY_AGING_INTERVAL_NS,
-            self._last_turn.get(job.name, 0),
-            first,
-            job.name,
-        )
+        priority = job.priority + max(now - first, 0) // PRIORITY_AGING_INTERVAL_NS
+        return -priority, self._last_turn.get(job.name, 0), first, job.name

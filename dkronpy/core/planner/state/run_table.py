@@ -61,6 +61,9 @@ class RunTable(dict[tuple[str, int], Run]):
         assert placeholder is not None, "only runs with a placeholder are in the queue"
         return placeholder
 
+    def queued(self, job: str) -> list[Execution]:
+        return [self.placeholder(job, group) for group in self._queue.by_job.get(job, ())]
+
     def dequeue(self, placeholder: Execution) -> None:
         """Take a run from the queue because it starts. Its executions will replace the placeholder."""
         self._queue.remove(placeholder.job, placeholder.group)

@@ -7,10 +7,10 @@ definition is the one that the leader has scheduled by so far."""
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
@@ -19,9 +19,12 @@ from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.exclusions import Exclusions, contains_fire
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule
-from dkronpy.core.schedule import Schedule, env_at
+from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.units import TimeNs
 
+TimeRange = tuple[TimeNs, TimeNs]
+DefinitionTimeline = Sequence[tuple[TimeNs, Job | None]]
+"""A job's definitions, each with the time from which it applied. None means that the job did not exist."""
 INDIVIDUAL_MISSED_RECORDS = 1000
 """How many of a job's newest missed fires get a record each. Older ones share a record."""
 MAX_COUNTED_FIRES = 3000
@@ -30,22 +33,20 @@ MAX_COUNTED_FIRES = 3000
 
 @dataclass(frozen=True, slots=True)
 class DecidedFires:
-    """The fires that the leader decided before it saw an edit, and that the new definition must not repeat. They are
-    the fires of the adopted `job` and its `schedule` in (after, until], and the `earlier` fires of older
-    definitions."""
+    """The fires that the leader decided before it saw an edit, and that the new definition must not repeat: those of
+    the adopted `job` and its `schedule` in (after, until], and the `earlier` fires of older definitions."""
 
     job: Job | None = None
     schedule: Schedule | None = None
     after: TimeNs = 0
     until: TimeNs = 0
-    undecided_ranges: tuple[tuple[TimeNs, TimeNs], ...] = ()
+    undecided_ranges: tuple[TimeRange, ...] = ()
     """Ranges (after, until] that a sweep has not decided yet."""
     earlier: frozenset[TimeNs] = frozenset()
     early: Sequence[TimeNs] = ()
     """Fires that ran before they were due, oldest first."""
 
     def contains(self, fire: TimeNs) -> bool:
-        """Return whether a fire at this time is decided."""
         return fire in self.earlier or contains_fire(self.early, fire) or self._next_decided(fire - 1) == fire
 
     def fires_after(self, time: TimeNs) -> tuple[TimeNs, ...]:
@@ -91,12 +92,6 @@ class BacklogSpan:
     already_decided: DecidedFires | None = None
 
 
-def definition_timeline(adopted: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
-    """Return each definition with the time from which it applies: the adopted one, then each edit."""
-    since = 0 if adopted is None else adopted.since
-    return [(since, adopted), *((edit.since, edit.job) for edit in edits)]
-
-
 def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs) -> tuple[Edit | None, TimeNs | None]:
     """Return the edit whose definition applied at `at`, and its first fire in [start, end), which includes `at`.
     `edits` are oldest first.
@@ -118,7 +113,6 @@ def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs)
 
 
 def first_fire_between(job: Job | None, after: TimeNs, before: TimeNs) -> TimeNs | None:
-    """Return the first fire of a definition between two times, if any."""
     schedule = None if job is None else readable_schedule(job)
     fire = None if job is None or schedule is None else next_fire(job, schedule, after)
     return fire if fire is not None and fire < before else None
@@ -133,9 +127,7 @@ def is_decided(cursor: Cursor, state: JobState, job: Job, fire: TimeNs) -> bool:
     return state.adopted >= job.since and fire <= cursor.decided_until(job.name) and not in_sweep
 
 
-def find_undecided_ranges(
-    name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]
-) -> list[tuple[TimeNs, TimeNs]]:
+def find_undecided_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[TimeRange]:
     """Return the ranges (after, until] of the job's undecided fires, up to the cursor or to its newest edit."""
     # At the start of a sweep, the jobs up to `sweep.job` were decided and the others were not.
     sweeps = ((sweep.start if name <= sweep.job else sweep.start - 1, sweep.to) for sweep in cursor.sweeps)
@@ -143,7 +135,7 @@ def find_undecided_ranges(
     if unadopted:
         cursor_time = cursor.decided_until(name)
         ranges.append((min(unadopted[0].since, cursor_time), max(unadopted[-1].since, cursor_time)))
-    merged: list[tuple[TimeNs, TimeNs]] = []
+    merged: list[TimeRange] = []
     floor = 0 if state.adopting is None else state.adopting.decided
     for after, until in sorted(ranges):
         floor = max(floor, after)
@@ -153,9 +145,7 @@ def find_undecided_ranges(
     return merged
 
 
-def split_by_definition(
-    ranges: Sequence[tuple[TimeNs, TimeNs]], timeline: Sequence[tuple[TimeNs, Job | None]]
-) -> list[tuple[Job, TimeNs, TimeNs]]:
+def split_by_definition(ranges: Sequence[TimeRange], timeline: DefinitionTimeline) -> list[tuple[Job, TimeNs, TimeNs]]:
     """Split the ranges where the definition changes, and drop the parts without a definition."""
     parts: list[tuple[Job, TimeNs, TimeNs]] = []
     for after, until in ranges:
@@ -182,7 +172,7 @@ def decide_span(
         if span.already_decided is not None and span.already_decided.contains(fire):
             position = fire
             continue
-        decision = _decide_fire(span, fire, now, pause, exclusions)
+        decision = exclusions.decide(span.job, span.schedule, fire, now, pause)
         if decision.reason is not None and span.already_decided is None and fire > individual_until:
             end = _end_of_reason(span, decision, now, pause, exclusions)
             decision = _share_record(span, decision, end)
@@ -199,12 +189,6 @@ def was_slow_to_count(span: BacklogSpan, decision: Decision) -> bool:
     return decision.count > 1 and not span.schedule.has_fast_count
 
 
-def _decide_fire(span: BacklogSpan, fire: TimeNs, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> Decision:
-    reason, obstacle = exclusions.skip_reason(span.job, span.schedule, fire, now, pause)
-    env = env_at(span.schedule, fire) if reason is None else {}
-    return Decision(span.job, fire, reason=reason, obstacle=obstacle, env=env)
-
-
 def _share_record(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:
     """Extend the decision on a fire that can't run to the later fires up to `end`, so that they share one record. The
     newest `INDIVIDUAL_MISSED_RECORDS` fires are left out."""
@@ -214,10 +198,14 @@ def _share_record(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decisio
     if total <= INDIVIDUAL_MISSED_RECORDS + 1:
         return decision
     count = total - INDIVIDUAL_MISSED_RECORDS
-    last = _bisect(
-        lambda time: count_fires(span.job, span.schedule, decision.fire - 1, time) >= count, decision.fire, end
-    )
-    return msgspec.structs.replace(decision, last=last, count=count)
+    last = decision.fire
+    while last < end:  # This is a binary search for the time of the last of these fires.
+        middle = (last + end) // 2
+        if count_fires(span.job, span.schedule, decision.fire - 1, middle) >= count:
+            end = middle
+        else:
+            last = middle + 1
+    return replace(decision, last=last, count=count)
 
 
 def _share_counted(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decision:
@@ -229,18 +217,7 @@ def _share_counted(span: BacklogSpan, decision: Decision, end: TimeNs) -> Decisi
             break
         fires.append(fire)
     count = len(fires) - INDIVIDUAL_MISSED_RECORDS
-    return decision if count <= 1 else msgspec.structs.replace(decision, last=fires[count - 1], count=count)
-
-
-def _bisect(predicate: Callable[[TimeNs], bool], low: TimeNs, high: TimeNs) -> TimeNs:
-    """Return the first time in [low, high] from which on the predicate is true. It must be true for `high`."""
-    while low < high:
-        middle = (low + high) // 2
-        if predicate(middle):
-            high = middle
-        else:
-            low = middle + 1
-    return low
+    return decision if count <= 1 else replace(decision, last=fires[count - 1], count=count)
 
 
 def _end_of_reason(
@@ -261,7 +238,6 @@ def _end_of_reason(
     if decision.reason is Reason.OUTSIDE_WINDOW:
         return min(end, now - span.job.catchup.window - 1)
     if decision.reason in (Reason.SUPERSEDED, Reason.NOT_WANTED):
-        return min(
-            end, now - ON_TIME_TOLERANCE_NS
-        )  # The newest fire may not be superseded, but it never shares a record.
+        # The newest fire may not be superseded, but it never shares a record.
+        return min(end, now - ON_TIME_TOLERANCE_NS)
     return decision.fire

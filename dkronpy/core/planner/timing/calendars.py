@@ -7,13 +7,14 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.planner.timing.exclusions import calendar_events, calendar_spans, calendar_zone
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.ical_text import strip_nonessential
 from dkronpy.core.schedule.spans import TimeSpans, holiday_days, public_holidays
-from dkronpy.core.schedule.zones import Zone
+from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
 
 # ---- Prepares calendars that users write for storage, and reports what their events exclude.
@@ -33,23 +34,17 @@ def prepare_calendar(calendar: Calendar, now: TimeNs) -> Calendar:
     Raises ScheduleError if any part of the calendar is invalid."""
     year = datetime.fromtimestamp(now // SECOND, UTC).year
     days = holiday_days(calendar.holidays, range(year - 1, year + HOLIDAY_YEARS_AHEAD)) if calendar.holidays else ()
-    calendar = msgspec.structs.replace(calendar, holiday_days=days)
+    calendar = replace(calendar, holiday_days=days)
     calendar_spans(calendar, "")  # Only called to validate the calendar.
-    if _json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
-        calendar = msgspec.structs.replace(calendar, icalendar=strip_nonessential(calendar.icalendar))
-        if (size := _json_size(calendar.icalendar)) > MAX_STORED_ICALENDAR_BYTES:
-            raise ScheduleError(
-                f"the times of the events take {size // 1000} kB, but at most {MAX_STORED_ICALENDAR_BYTES // 1000} kB are stored: remove "
-                "old events, or split the file into several calendars",
-                "icalendar",
-            )
-    if _json_size(calendar) > MAX_CALENDAR_BYTES:
+    if json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
+        calendar = replace(calendar, icalendar=strip_nonessential(calendar.icalendar))
+        if (size := json_size(calendar.icalendar)) > MAX_STORED_ICALENDAR_BYTES:
+            sizes = f"take {size // 1000} kB, but at most {MAX_STORED_ICALENDAR_BYTES // 1000} kB are stored"
+            fix = "remove old events, or split the file into several calendars"
+            raise ScheduleError(f"the times of the events {sizes}: {fix}", "icalendar")
+    if json_size(calendar) > MAX_CALENDAR_BYTES:
         raise ScheduleError(f"the calendar is larger than {MAX_CALENDAR_BYTES // 1000} kB: split it into several", "")
     return calendar
-
-
-def _json_size(value: object) -> int:
-    return len(msgspec.json.encode(value))
 
 
 def summarize_events(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], list[str]]:
@@ -103,13 +98,18 @@ def list_excluded_periods(calendar: Calendar, now: TimeNs, count: int) -> tuple[
     zone = calendar_zone(calendar, "")
     today = zone.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
     begin = round(today.timestamp()) * SECOND
-    names = _EventNames(calendar, zone, today.year)
+    holidays = public_holidays(calendar.holidays, range(today.year, today.year + 2)) if calendar.holidays else {}
+    events = calendar_events(calendar, "").active if calendar.icalendar else ()
     excluded: list[ExcludedPeriod] = []
     for start, end in _merge_spans(calendar_spans(calendar, ""), begin, now + LISTING_HORIZON_NS):
         if len(excluded) == count:
             break
         if end > now:
-            summary = names.between(start, end)
+            first, last = (zone.at(time).date() for time in (start, end - 1))
+            days = (first + timedelta(offset) for offset in range((last - first).days + 1))
+            names = [name for day in days if (name := holidays.get(day.isoformat()))]
+            names += [event.summary for event in events if event.summary and _overlaps(event.spans, start, end)]
+            summary = ", ".join(dict.fromkeys(names))
             excluded.append(ExcludedPeriod(zone.at(start).isoformat(), zone.at(end).isoformat(), summary))
     return zone.name, excluded
 
@@ -133,23 +133,6 @@ def _merge_spans(spans: tuple[TimeSpans, ...], after: TimeNs, before: TimeNs) ->
         time = start = min(changes)
     if time > start:
         yield start, time
-
-
-class _EventNames:
-    """The names of a calendar's holidays and events."""
-
-    def __init__(self, calendar: Calendar, zone: Zone, year: int) -> None:
-        self._zone = zone
-        self._holidays = public_holidays(calendar.holidays, range(year, year + 2)) if calendar.holidays else {}
-        self._events = calendar_events(calendar, "").active if calendar.icalendar else ()
-
-    def between(self, start: TimeNs, end: TimeNs) -> str:
-        """Return the names of the holidays and events between two times, separated by commas."""
-        first, last = (self._zone.at(time).date() for time in (start, end - 1))
-        days = (first + timedelta(offset) for offset in range((last - first).days + 1))
-        names = [name for day in days if (name := self._holidays.get(day.isoformat()))]
-        names += [event.summary for event in self._events if event.summary and _overlaps(event.spans, start, end)]
-        return ", ".join(dict.fromkeys(names))
 
 
 def _overlaps(spans: Iterable[TimeSpans], start: TimeNs, end: TimeNs) -> bool:

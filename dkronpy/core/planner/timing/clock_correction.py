@@ -10,7 +10,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.job import Edit, Job
@@ -18,9 +18,8 @@ from dkronpy.core.model.job_state import EarlyFires, JobState
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
-from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.backlog import split_by_definition
+from dkronpy.core.planner.timing.backlog import DefinitionTimeline, TimeRange, split_by_definition
 from dkronpy.core.planner.timing.exclusions import early_fires, pack_fires
 from dkronpy.core.planner.timing.fires import compile_schedule, count_fires, next_fire
 from dkronpy.core.schedule import ScheduleError
@@ -50,30 +49,34 @@ class JobCorrection:
 def correct_job(
     name: str,
     state: JobState,
-    timeline: Sequence[tuple[TimeNs, Job | None]],
+    timeline: DefinitionTimeline,
     runs: Iterable[Run],
     records: Iterable[Execution],
     cursor: Cursor,
     now: TimeNs,
 ) -> JobCorrection:
-    """Return the changes to one job for a cursor that is set back to just before `now`. `timeline` has the job's
-    definitions with the time from which each applied. `runs` are its runs in the store, and `records` its executions in
-    the history that reach beyond `rewind_time(now)`."""
+    """Return the changes to one job for a cursor that is set back to just before `now`. `runs` are its runs in the
+    store, and `records` its executions in the history that reach beyond `rewind_time(now)`."""
     correction = JobCorrection(state)
     rewind_to = rewind_time(now)
-    skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
+    skipped_ranges: list[TimeRange] = []
     # A backlog may still include fires that ran early and are due by now, so no known early fire is dropped.
     ran = {*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)}
+    executions: list[Execution] = []
     for run in runs:
         changed = _correct_run(run, timeline, rewind_to, now)
         if changed is not run:
             correction.runs[run.group] = changed
-        for execution in run.executions.values():
-            _classify_record(execution, skipped_ranges, ran, rewind_to, now)
+        executions += run.executions.values()
     for record in records:
-        _classify_record(record, skipped_ranges, ran, rewind_to, now)
+        executions.append(record)
         if _is_wrong(record, rewind_to, now):
             correction.records[record.key] = _shorten(record, timeline, rewind_to)
+    for execution in executions:
+        if _is_wrong(execution, rewind_to, now):
+            skipped_ranges.append((execution.fire, max(execution.last, execution.fire)))
+        elif execution.trigger is Trigger.SCHEDULE and execution.fire >= rewind_to:
+            ran.add(execution.fire)
     early = state.early
     # An interrupted correction has already stored the early fires, and deleted some records that they are derived from.
     if early is None or early.commit != cursor.commit:
@@ -82,7 +85,7 @@ def correct_job(
         is_affected = ran or skipped_ranges or any(since > now for since, _ in timeline)
         early = EarlyFires(cursor.commit, now, pack_fires(sorted(ran)[:MAX_EARLY_FIRES])) if is_affected else None
         correction.early_count = sum(fire > now for fire in ran)
-    correction.state = _correct_state(msgspec.structs.replace(state, early=early), now)
+    correction.state = _correct_state(replace(state, early=early), now)
     return correction
 
 
@@ -98,9 +101,8 @@ def correction_time(
     return now if max(cursor.time, *edit_times, 0) > now + MAX_CLOCK_SKEW_NS else None
 
 
-def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
-    """Return the definitions that the leader has scheduled by, with the time from which each applied. `edits` may be
-    empty if the leader already uses the newest definition."""
+def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> DefinitionTimeline:
+    """Return the definitions that the leader has scheduled by. `edits` may be empty if it uses the newest."""
     if job is not None and not edits:
         return [(job.since, job)]
     return [(edit.since, edit.job) for edit in edits if edit.since <= state.adopted]
@@ -117,21 +119,8 @@ def _is_wrong(execution: Execution, rewind_to: TimeNs, now: TimeNs) -> bool:
     return end > now or (end >= rewind_to and (execution.state is State.MISSED or execution.count > 1))
 
 
-def _classify_record(
-    execution: Execution, skipped_ranges: list[tuple[TimeNs, TimeNs]], ran: set[TimeNs], rewind_to: TimeNs, now: TimeNs
-) -> None:
-    """Add a record's fires to `skipped_ranges` if they have to be decided again, or else to `ran`."""
-    if _is_wrong(execution, rewind_to, now):
-        skipped_ranges.append((execution.fire, max(execution.last, execution.fire)))
-    elif execution.trigger is Trigger.SCHEDULE and execution.fire >= rewind_to:
-        ran.add(execution.fire)
-
-
 def _fires_that_ran(
-    timeline: Sequence[tuple[TimeNs, Job | None]],
-    after: TimeNs,
-    until: TimeNs,
-    skipped_ranges: Iterable[tuple[TimeNs, TimeNs]],
+    timeline: DefinitionTimeline, after: TimeNs, until: TimeNs, skipped_ranges: Iterable[TimeRange]
 ) -> Iterator[TimeNs]:
     """Yield the fires in (after, until] outside the `skipped_ranges`. They ran even if the history no longer has them,
     because a decided fire that did not run has a record that says so."""
@@ -154,7 +143,7 @@ def _fires_that_ran(
             fire = next_fire(job, schedule, fire)
 
 
-def _correct_run(run: Run, timeline: Sequence[tuple[TimeNs, Job | None]], rewind_to: TimeNs, now: TimeNs) -> Run | None:
+def _correct_run(run: Run, timeline: DefinitionTimeline, rewind_to: TimeNs, now: TimeNs) -> Run | None:
     """Return the corrected run, None if it has to be deleted, or the same object if it is correct."""
     changed: list[Execution] = []
     for execution in run.executions.values():
@@ -166,7 +155,7 @@ def _correct_run(run: Run, timeline: Sequence[tuple[TimeNs, Job | None]], rewind
         elif execution.state is State.QUEUED and execution.decided > now:
             wait = max(execution.not_before - execution.decided, 0)
             until = now + wait if execution.not_before else 0
-            changed.append(msgspec.structs.replace(execution, decided=now, not_before=until))
+            changed.append(replace(execution, decided=now, not_before=until))
     if not changed:
         return run
     new = Run(run.executions.values(), run.dependents)
@@ -175,7 +164,7 @@ def _correct_run(run: Run, timeline: Sequence[tuple[TimeNs, Job | None]], rewind
     return new
 
 
-def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], rewind_to: TimeNs) -> Execution | None:
+def _shorten(record: Execution, timeline: DefinitionTimeline, rewind_to: TimeNs) -> Execution | None:
     """Return the record without the fires since `rewind_to`, or None if no fire is left."""
     job = timeline[-1][1] if timeline else None
     if record.fire >= rewind_to or job is None:
@@ -184,42 +173,32 @@ def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], r
         count = count_fires(job, compile_schedule(job), record.fire - 1, rewind_to - 1)
     except ScheduleError:
         return None
-    return msgspec.structs.replace(
-        record, last=rewind_to - 1, count=max(count, 1), decided=rewind_to, finished=rewind_to
-    )
+    return replace(record, last=rewind_to - 1, count=max(count, 1), decided=rewind_to, finished=rewind_to)
 
 
 def _correct_state(state: JobState, now: TimeNs) -> JobState:
     """Return the state with nothing decided since the cursor's new time."""
     adopting = state.adopting
     rewind_to = rewind_time(now)
-    return msgspec.structs.replace(
+    return replace(
         without_future_runs(state, now),
         decided=min(state.decided, rewind_to - 1),
-        adopting=adopting and msgspec.structs.replace(adopting, decided=min(adopting.decided, rewind_to - 1)),
+        adopting=adopting and replace(adopting, decided=min(adopting.decided, rewind_to - 1)),
         settled=tuple(fire for fire in state.settled if fire < rewind_to),
     )
 
 
 def without_future_runs(state: JobState, now: TimeNs) -> JobState:
     """Return the state with every run that lies in the future moved to now."""
-    return msgspec.structs.replace(
+    return replace(
         state,
-        last_success=_clamp(state.last_success, now),
-        last_error=_clamp(state.last_error, now),
-        last_good=_clamp_summary(state.last_good, now),
-        last_bad=_clamp_summary(state.last_bad, now),
+        last_success=state.last_success and min(state.last_success, now),
+        last_error=state.last_error and min(state.last_error, now),
+        last_good=state.last_good and replace(state.last_good, finished=min(state.last_good.finished, now)),
+        last_bad=state.last_bad and replace(state.last_bad, finished=min(state.last_bad.finished, now)),
         status_group=min(state.status_group, now),
-        met=tuple(msgspec.structs.replace(run, at=min(run.at, now)) for run in state.met),
+        met=tuple(replace(run, at=min(run.at, now)) for run in state.met),
     )
-
-
-def _clamp(time: TimeNs | None, now: TimeNs) -> TimeNs | None:
-    return None if time is None else min(time, now)
-
-
-def _clamp_summary(summary: ExecutionSummary | None, now: TimeNs) -> ExecutionSummary | None:
-    return None if summary is None else msgspec.structs.replace(summary, finished=min(summary.finished, now))
 
 
 def correct_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
@@ -230,9 +209,10 @@ def correct_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
     for number, edit in enumerate(future):
         since = max(before + 1, now - len(future) + 1 + number)
         before = since
-        corrected[edit.since] = msgspec.structs.replace(
-            edit, since=since, job=edit.job and _with_since(edit.job, since, now)
-        )
+        job = edit.job
+        if job is not None:
+            job = replace(job, since=since, created=since if job.created > now else job.created)
+        corrected[edit.since] = replace(edit, since=since, job=job)
     return corrected
 
 
@@ -240,14 +220,10 @@ def with_revision(state: JobState, old: TimeNs, new: TimeNs) -> JobState:
     """Return the state for a revision whose `since` changes from `old` to `new`."""
     adopting = state.adopting
     if adopting is not None and adopting.since == old:
-        state = msgspec.structs.replace(state, adopting=msgspec.structs.replace(adopting, since=new))
+        state = replace(state, adopting=replace(adopting, since=new))
     if state.purge == old:
-        state = msgspec.structs.replace(state, purge=new)
-    return msgspec.structs.replace(state, adopted=new) if state.adopted == old else state
-
-
-def _with_since(job: Job, since: TimeNs, now: TimeNs) -> Job:
-    return msgspec.structs.replace(job, since=since, created=since if job.created > now else job.created)
+        state = replace(state, purge=new)
+    return replace(state, adopted=new) if state.adopted == old else state
 
 
 def rewind_time(now: TimeNs) -> TimeNs:
@@ -259,8 +235,8 @@ def rewind_cursor(cursor: Cursor, now: TimeNs) -> Cursor:
     """Return the cursor to store after all jobs were corrected. Its backlogs (sweeps) end before its new time."""
     rewind_to = rewind_time(now)
     if cursor.time < rewind_to:
-        return msgspec.structs.replace(cursor, commit=cursor.commit + 1)
-    sweeps = (msgspec.structs.replace(sweep, to=min(sweep.to, rewind_to - 1)) for sweep in cursor.sweeps)
+        return replace(cursor, commit=cursor.commit + 1)
+    sweeps = (replace(sweep, to=min(sweep.to, rewind_to - 1)) for sweep in cursor.sweeps)
     return Cursor(rewind_to, "", cursor.commit + 1, tuple(sweep for sweep in sweeps if sweep.start <= sweep.to))
 
 
@@ -269,10 +245,10 @@ def correct_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
     revisions = [revision for revision in record.revisions if revision.since <= now]
     for revision in record.revisions[len(revisions) :]:
         since = max(now, revisions[-1].since + 1) if revisions else now
-        revisions.append(msgspec.structs.replace(revision, since=since))
+        revisions.append(replace(revision, since=since))
     return CalendarRecord(tuple(revisions))
 
 
 def correct_pause(pause: Pause, now: TimeNs) -> Pause:
     """Return the pause with a beginning or end that lies in the future moved to now."""
-    return msgspec.structs.replace(pause, since=min(pause.since, now), until=min(pause.until, now))
+    return replace(pause, since=min(pause.since, now), until=min(pause.until, now))

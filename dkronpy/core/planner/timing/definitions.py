@@ -10,17 +10,12 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.planner.timing.backlog import (
-    BacklogSpan,
-    DecidedFires,
-    definition_timeline,
-    find_undecided_ranges,
-    split_by_definition,
-)
+from dkronpy.core.planner.timing.backlog import BacklogSpan, DecidedFires, find_undecided_ranges, split_by_definition
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import FireTimeline, compile_schedule, next_fire
@@ -55,11 +50,9 @@ class JobDefinitions:
         self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.upcoming_edits: dict[str, deque[Edit]] = {}
-        """Edits that do not apply yet, by job. They lie in the future if the clock of the server that wrote them is
-        ahead."""
+        """Edits that do not apply yet, by job, because the server that wrote them has a clock that is ahead."""
 
     def state(self, name: str) -> JobState:
-        """Return the job's state, or an empty one."""
         return self.states.get(name, _EMPTY_STATE)
 
     def current(self, name: str) -> Job | None:
@@ -90,8 +83,7 @@ class JobDefinitions:
         self.timeline.remove(name)
 
     def schedule(self, job: Job) -> Schedule | None:
-        """Return the compiled schedule, or None for a dependent job. A schedule that this release can't read is logged,
-        and also gives None."""
+        """Return the compiled schedule, or None if the job has parents or this release can't read its schedule."""
         if job.dependency is not None:
             return None
         if (known := self.timeline.schedule(job)) is not None:
@@ -115,9 +107,8 @@ class JobDefinitions:
         if adopted is None and len(edits) == 1 and self.cursor.decided_until(name) <= edits[0].since:
             return spans  # This is a new job, the most common kind of edit.
         state = self.state(name)
-        parts = split_by_definition(
-            find_undecided_ranges(name, self.cursor, state, edits), definition_timeline(adopted, edits)
-        )
+        definitions = [(0 if adopted is None else adopted.since, adopted), *((edit.since, edit.job) for edit in edits)]
+        parts = split_by_definition(find_undecided_ranges(name, self.cursor, state, edits), definitions)
         if not parts:
             return spans
         settled = self.decided_fires(name, edits)
@@ -149,11 +140,8 @@ class JobDefinitions:
                 after = max(0, since - schedule.grace - 1)
                 fire = next_fire(job, schedule, after)
                 if fire is not None and fire <= since and (adoption is None or adoption.decided < since):
-                    spans.append(
-                        BacklogSpan(
-                            job, schedule, after, since, self.decided_fires(name, edits) if fire > deleted_at else None
-                        )
-                    )
+                    already_decided = self.decided_fires(name, edits) if fire > deleted_at else None
+                    spans.append(BacklogSpan(job, schedule, after, since, already_decided))
             previous = job
             if job is None:
                 deleted_at = since
@@ -211,9 +199,8 @@ class JobDefinitions:
 
     def awaits_edit(self, name: str, at: TimeNs) -> bool:
         """Return whether a trigger for this time has to wait for the definition that applies then."""
-        return name in self.backlogs or any(
-            edit.since <= at or name not in self.jobs for edit in self.upcoming_edits.get(name, ())
-        )
+        upcoming = self.upcoming_edits.get(name, ())
+        return name in self.backlogs or any(edit.since <= at or name not in self.jobs for edit in upcoming)
 
     @property
     def has_pending_adoption(self) -> bool:
@@ -229,9 +216,7 @@ class JobDefinitions:
         if head is not None and head[0] < horizon:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
-            self.cursor = msgspec.structs.replace(
-                self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep)
-            )
+            self.cursor = replace(self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep))
             entries = self.timeline.entries()
             self.timeline = FireTimeline()
             for job, schedule in entries:
@@ -245,9 +230,7 @@ class JobDefinitions:
                 yield
 
 
-def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> list[tuple[Job, TimeNs, TimeNs]]:
+def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:
     """Split the part (job, after, until] that has this time within it."""
-    pieces: list[tuple[Job, TimeNs, TimeNs]] = []
     for job, after, until in parts:
-        pieces += [(job, after, time), (job, time, until)] if after < time < until else [(job, after, until)]
-    return pieces
+        yield from [(job, after, time), (job, time, until)] if after < time < until else [(job, after, until)]

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import functools
 import logging
-import sys
+import struct
 import zlib
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final
 
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord
@@ -19,8 +19,9 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.model.runs.explanation import describe_exclusion
+from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
-from dkronpy.core.schedule import Schedule, ScheduleError, parse
+from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
 from dkronpy.core.schedule.spans import RecurringSpans, TimeSpans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
@@ -36,21 +37,15 @@ log = logging.getLogger(__name__)
 def pack_fires(fires: Iterable[TimeNs]) -> bytes:
     """Pack the distinct times. The gaps between them repeat, so they compress well."""
     ordered = sorted(set(fires))
-    gaps = array("q", (time - before for before, time in zip([0, *ordered], ordered, strict=False)))
-    if sys.byteorder == "big":
-        gaps.byteswap()
-    return zlib.compress(gaps.tobytes(), 9) if ordered else b""
+    gaps = [time - before for before, time in pairwise([0, *ordered])]
+    return zlib.compress(struct.pack(f"<{len(gaps)}q", *gaps), 9) if gaps else b""
 
 
 @functools.lru_cache(maxsize=1024)
 def unpack_fires(packed: bytes) -> Sequence[TimeNs]:
     """Return the times, oldest first."""
-    gaps = array("q")
-    if packed:
-        gaps.frombytes(zlib.decompress(packed))
-    if sys.byteorder == "big":
-        gaps.byteswap()
-    return array("q", accumulate(gaps))
+    data = zlib.decompress(packed) if packed else b""
+    return array("q", accumulate(struct.unpack(f"<{len(data) // 8}q", data)))
 
 
 def early_fires(state: JobState) -> Sequence[TimeNs]:
@@ -91,13 +86,8 @@ class Exclusions:
     @functools.cached_property
     def _global_calendars(self) -> tuple[str, ...]:
         """The calendars that apply, or once applied, to every job."""
-        return tuple(
-            sorted(
-                name
-                for name, record in self.records.items()
-                if any(revision.calendar is not None and revision.calendar.all_jobs for revision in record.revisions)
-            )
-        )
+        calendars = ((name, each.calendar) for name, record in self.records.items() for each in record.revisions)
+        return tuple(sorted({name for name, calendar in calendars if calendar is not None and calendar.all_jobs}))
 
     def find(self, job: Job, fire: TimeNs) -> Exclusion | None:
         """Return what excludes a fire of the job at this time, if anything."""
@@ -111,22 +101,18 @@ class Exclusions:
         return None
 
     def next_change(self, job: Job, after: TimeNs) -> TimeNs | None:
-        """Return a time after `after` before which no new exclusion of the job begins, or None if there are no
-        more."""
+        """Return a time after `after` before which no new exclusion of the job begins; None if none ever does."""
         if not (job.calendars or job.blackouts or self._global_calendars):
             return None
-        times = [end for _, _, end in self._applicable_spans(job, after) if end is not None and end > after]
-        times += [
-            change
-            for _, spans, _ in self._applicable_spans(job, after)
-            for span in spans
-            if (change := span.next_change(after)) is not None
-        ]
+        times: list[TimeNs] = []
+        for _, spans, end in self._applicable_spans(job, after):
+            times += [change for span in spans if (change := span.next_change(after)) is not None]
+            if end is not None and end > after:
+                times.append(end)
         return min(times, default=None)
 
     def next_fire(self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = ()) -> TimeNs | None:
-        """Return the job's first fire after `after` that is not excluded and has not run `early`, if one is
-        found."""
+        """Return the job's first fire after `after` that is not excluded and has not run `early`, if any is found."""
         for _ in range(MAX_SKIPPED_SPANS):
             fire = next_fire(job, schedule, after)
             while fire is not None and contains_fire(early, fire):
@@ -139,23 +125,22 @@ class Exclusions:
     def next_fires(
         self, job: Job, schedule: Schedule, after: TimeNs, count: int, early: Sequence[TimeNs] = ()
     ) -> list[TimeNs]:
-        """Return the job's next `count` fires after `after`, as `next_fire` finds them. There are fewer if the
-        schedule ends or the job is disabled."""
+        """Return up to `count` fires of the job after `after`, as `next_fire` finds them."""
         fires: list[TimeNs] = []
         while len(fires) < count and (fire := self.next_fire(job, schedule, after, early)) is not None:
             fires.append(fire)
             after = fire
         return fires
 
-    def skip_reason(
-        self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None
-    ) -> tuple[Reason | None, Obstacle | None]:
-        """Return why a fire can't run at `now`, and what excludes it; (None, None) if it can."""
+    def decide(self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None) -> Decision:
+        """Decide whether a fire may run at `now`, or is paused, excluded or too late."""
         if pause is not None and pause.covers(fire):
-            return Reason.PAUSED, None
+            return Decision(job, fire, reason=Reason.PAUSED)
         if (excluded := self.find(job, fire)) is not None:
-            return Reason.EXCLUDED, Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
-        return too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), None
+            obstacle = Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
+            return Decision(job, fire, reason=Reason.EXCLUDED, obstacle=obstacle)
+        reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire))
+        return Decision(job, fire, reason=reason, env=env_at(schedule, fire) if reason is None else {})
 
     def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[TimeSpans, ...], TimeNs | None]]:
         """Yield everything that may exclude the job's fires at this time, as (calendar name, its spans, the end of its
@@ -167,23 +152,19 @@ class Exclusions:
             if record is None:
                 continue
             end: TimeNs | None = None
+            spans: tuple[TimeSpans, ...] = ()
             for revision in reversed(record.revisions):
                 if revision.since < time:
                     calendar = revision.calendar
-                    spans: tuple[TimeSpans, ...] = ()
                     if calendar is not None and (calendar.all_jobs or name in job.calendars):
                         spans = _cached_spans(calendar, "" if calendar.timezone else job.timezone, default_zone())
-                    # A revision still applies at the time of the next one.
-                    yield name, spans, None if end is None else end + 1
                     break
-                end = revision.since
-            else:
-                yield name, (), None if end is None else end + 1
+                end = revision.since + 1  # The previous revision still applies at this one's time.
+            yield name, spans, end
 
 
 def calendar_spans(calendar: Calendar, timezone: str) -> tuple[TimeSpans, ...]:
-    """Return the times that a calendar excludes. `timezone` is the job's. Raises ScheduleError, which names the
-    field."""
+    """Return the times that a calendar excludes. `timezone` is the job's. Raises ScheduleError with the field."""
     zone = calendar_zone(calendar, timezone)
     spans: list[TimeSpans] = [parse_days((*calendar.days, *calendar.holiday_days), zone)]
     if calendar.icalendar:

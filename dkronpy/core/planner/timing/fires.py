@@ -16,7 +16,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 ON_TIME_TOLERANCE_NS = SECOND
 """A fire that is decided within this time is on time, whatever the catch-up policy."""
 
-
 TOO_LATE_REASONS: Final = frozenset({Reason.OUTSIDE_WINDOW, Reason.SUPERSEDED, Reason.NOT_WANTED})
 _MAX_CACHED_SCHEDULES: Final = 1024
 _next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
@@ -152,11 +151,9 @@ class FireTimeline:
         return entry[1] if entry is not None and entry[0] is job else None
 
     def entries(self) -> list[tuple[Job, Schedule]]:
-        """Return every scheduled definition."""
         return [(job, schedule) for job, schedule, _ in self._jobs.values()]
 
     def remove(self, name: str) -> None:
-        """Remove the job, if it is there."""
         self._jobs.pop(name, None)
 
     def peek(self) -> tuple[TimeNs, str] | None:

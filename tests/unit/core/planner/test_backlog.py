@@ -76,7 +76,8 @@ def test_a_step_counts_few_fires_one_by_one() -> None:
     schedule = compile_schedule(job)
 
     class Counting:
-        arithmetic, grace = False, None
+        has_fast_count = False
+        grace = None
 
         def next(self, after: int) -> int | None:
             nonlocal calls

@@ -6,7 +6,8 @@ from datetime import datetime
 
 import pytest
 
-from dkronpy.core.schedule import ClockChangeEffect, FirePreview, describe_fire, parse, upcoming_fires
+from dkronpy.core.schedule import describe_fire, parse, upcoming_fires
+from dkronpy.core.schedule.preview import ClockChangeEffect, FirePreview
 
 NS = 1_000_000_000
 
