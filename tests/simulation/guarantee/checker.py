@@ -201,7 +201,7 @@ class Checker:
 
     def is_urgent(self, job, time):
         waiting = [one for one in self.log.settings if one == job or job in self.above(one, time)]
-        return any((settings := self.settings(one, time)) and settings.is_urgent for one in waiting)
+        return any((settings := self.settings(one, time)) and settings.urgent for one in waiting)
 
     def was_edited(self, job, start, end):
         return any(start <= since <= end for since, _ in self.log.settings[job])
@@ -225,8 +225,8 @@ class Checker:
             about, urgent = f"{event.what} {event.note}".strip(), self.is_urgent(job, time)
             if event.what in OVERDUE:
                 time += HOUR if event.what == "late" and not urgent else 0
-                noticed = deadline(time + settings.min_outage_duration, 0, self.log.leaderless + self.log.pauses)
-                if noticed < min(event.until, over) and (job == by or settings.is_urgent):
+                noticed = deadline(time + settings.patience, 0, self.log.leaderless + self.log.pauses)
+                if noticed < min(event.until, over) and (job == by or settings.urgent):
                     yield Duty(event.time, noticed, over, about, may_flap=True)
                 continue
             if event.what in DISPLACED:
@@ -234,16 +234,16 @@ class Checker:
                 if event.by_hand or (expected and not urgent and not (own.once and event.what == "paused")):
                     continue
                 displaced += 1
-                if not own.once and displaced < (own.min_failures if urgent else 3):
+                if not own.once and displaced < (own.failures if urgent else 3):
                     continue
             if event.run < newest:  # a newer run has worked, so the job does
-                if job == by and settings.min_failures == 1 and not settings.min_outage_duration:
+                if job == by and settings.failures == 1 and not settings.patience:
                     yield Duty(time, time, time, f"{about}, an older run", may_flap=True)
                 continue
             fresh = job == by and len(row) > 0 and all(one.by_hand for one in row) and not event.by_hand
             row.append(event)
-            ripe = max(time, row[0].time + settings.min_outage_duration)
-            if max(len(row), displaced * (job == by)) < settings.min_failures or ripe > over:
+            ripe = max(time, row[0].time + settings.patience)
+            if max(len(row), displaced * (job == by)) < settings.failures or ripe > over:
                 continue
             fresh = fresh and not self.had_trouble(job, row[0].time, time, but=row)
             yield Duty(time, ripe, over, about, may_flap=len(row) < 5, fresh=fresh and ripe == time)
@@ -271,7 +271,7 @@ class Checker:
             return []
         channels = self.log.channels
         named = settings.to or [name for name, one in channels.items() if one.default]
-        return [*named, *(name for name, one in channels.items() if one.urgent_jobs and settings.is_urgent)]
+        return [*named, *(name for name, one in channels.items() if one.urgent_jobs and settings.urgent)]
 
     def delays(self, job, channel, time, *, urgent):
         """Return the times during which a message may wait."""
@@ -317,12 +317,10 @@ class Checker:
                 until = deadline(duty.time, allowed, delays)
                 silences = [span for name in (job, *channels) for span in log.silences[name]]
                 needs_lasting = log.channels[channel].pages or source != job or overlap(silences, duty.time, until)
-                needs_lasting = needs_lasting or (settings.min_failures > 1 and duty.about in OVERDUE)
+                needs_lasting = needs_lasting or (settings.failures > 1 and duty.about in OVERDUE)
                 if (
                     until > log.end
-                    or any(
-                        self.was_edited(one, duty.began - settings.min_outage_duration, until) for one in (job, source)
-                    )
+                    or any(self.was_edited(one, duty.began - settings.patience, until) for one in (job, source))
                     or (source != job and source not in self.above(job, until))
                     or urgent > self.is_urgent(job, until)
                     or overlap(log.channels[channels[-1]].missing, duty.time, until)
@@ -352,12 +350,12 @@ class Checker:
                     continue
                 others = {*self.receivers(own)} - {*self.receivers(other)}
                 replaced = any(overlap(self.log.channels[one].missing, duty.time, inf) for one in others)
-                if own.is_urgent or (others - {"ops"} and not replaced):
+                if own.urgent or (others - {"ops"} and not replaced):
                     ran = self.next_success(job, duty.began)  # by hand, or with an earlier run of that parent
                     later = (one for one in self.events[job] if one.run / 1e9 > duty.time and not one.by_hand)
                     failed = next((one.time for one in later if one.what == "failed"), inf)  # so it did not wait
                     worked = max((time for time in self.successes[job] if time < duty.began), default=-inf)
-                    time = max(duty.time, worked + own.min_outage_duration)  # the job's own success ends an outage
+                    time = max(duty.time, worked + own.patience)  # the job's own success ends an outage
                     may_flap = duty.may_flap or time < worked + 3 * HOUR
                     yield duty._replace(time=time, over=min(duty.over, ran, failed), may_flap=may_flap), source
 

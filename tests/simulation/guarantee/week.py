@@ -273,7 +273,7 @@ class Week(Watched):
     # ---- The nodes.
 
     def _carry_out(self, step):
-        step.dispatches[:] = [one for one in step.dispatches if one.order.node in self.nodes]
+        step.dispatches[:] = [one for one in step.dispatches if one.dispatch.node in self.nodes]
         step.kills[:] = [one for one in step.kills if one.key[3] in self.nodes]
         new = [
             one.dispatch.key for one in step.dispatches if one.dispatch.key not in self.nodes[one.dispatch.node].starts
