@@ -8,29 +8,24 @@ import fcntl
 import re
 import socket
 import struct
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import ALL_IPV4
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-ADDRESS_SYNTAX_HINT = (
-    "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
-)
+ADDRESS_HINT = "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
 
 _SIOCGIFADDR = 0x8915
 _ROUTE_UP_FLAG = 0x1
 _UNSTABLE_ADDRESS_FLAGS = 0x01 | 0x08 | 0x20
 """The flags of an IPv6 address that is temporary, belongs to another machine, or is deprecated."""
 _CARRIER_NAT_NETWORK = IPv4Network("100.64.0.0/10")
-_HOST_NAME_PATTERN = re.compile(
-    r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*\.?"
-)
+_LABEL_REGEX = r"[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?"
+_HOST_NAME_PATTERN = re.compile(rf"(?=.{{1,253}}\Z){_LABEL_REGEX}(\.{_LABEL_REGEX})*\.?")
 _ADDRESS_PATTERN = re.compile(r"(?:\[(?P<ipv6>[^\[\]]*)\]|(?P<host>[^\[\]:]*))(?::(?P<port>[^:]*))?")
 _TEMPLATE_PATTERN = re.compile(r"\{\{-?\s*(?P<function>\w*)(?:\s+[\"'](?P<argument>[^\"'{}]*)[\"'])?\s*-?\}\}")
 
@@ -47,8 +42,7 @@ class HostPort:
 
     @property
     def is_loopback(self) -> bool:
-        """Whether only this machine can reach the address. Names other than localhost never count, as DNS may
-        change."""
+        """Whether only this machine can reach the address. Of names, only localhost counts, as DNS may change."""
         ip = _parse_ip(self.host)
         return self.host.lower().rstrip(".") == "localhost" if ip is None else ip.is_loopback
 
@@ -68,16 +62,13 @@ def parse_address(text: str, default_port: int) -> HostPort:
         return HostPort(expanded, default_port)
     match = _ADDRESS_PATTERN.fullmatch(expanded)
     if match is None or not expanded:
-        raise ValueError(f'"{text}" is not an address: {ADDRESS_SYNTAX_HINT}')
+        raise ValueError(f'"{text}" is not an address: {ADDRESS_HINT}')
     if match["ipv6"] is not None and not isinstance(_parse_ip(match["ipv6"]), IPv6Address):
-        raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {ADDRESS_SYNTAX_HINT}')
+        raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {ADDRESS_HINT}')
     host = match["ipv6"] or match["host"] or ALL_IPV4
-    if (
-        match["ipv6"] is None
-        and _parse_ip(host) is None
-        and (host.replace(".", "").isdigit() or not _HOST_NAME_PATTERN.fullmatch(host))
-    ):
-        raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {ADDRESS_SYNTAX_HINT}')
+    is_host_name = _HOST_NAME_PATTERN.fullmatch(host) and not host.replace(".", "").isdigit()
+    if _parse_ip(host) is None and not is_host_name:
+        raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {ADDRESS_HINT}')
     port = match["port"]
     if port is None:
         return HostPort(host, default_port)
@@ -100,16 +91,12 @@ def _resolve_template(match: re.Match[str]) -> str:
     if function == "GetInterfaceIP" and argument:
         addresses = ipv6_addresses() | interface_addresses()
         if argument not in addresses:
-            raise ValueError(
-                f'{match[0]}: no interface "{argument}" with an IP address; these have one: '
-                f"{', '.join(addresses) or 'none'}"
-            )
+            available = ", ".join(addresses) or "none"
+            raise ValueError(f'{match[0]}: no interface "{argument}" with an IP address; these have one: {available}')
         return addresses[argument]
     if function not in ("GetPrivateIP", "GetPublicIP") or argument is not None:
-        raise ValueError(
-            f"{match[0]} is not supported: use {{{{ GetPrivateIP }}}}, {{{{ GetPublicIP }}}} "
-            'or {{ GetInterfaceIP "NAME" }}'
-        )
+        supported = '{{ GetPrivateIP }}, {{ GetPublicIP }} or {{ GetInterfaceIP "NAME" }}'
+        raise ValueError(f"{match[0]} is not supported: use {supported}")
     is_suitable = _is_private if function == "GetPrivateIP" else _is_public
     address = next(filter(is_suitable, _addresses()), None)
     if address is None:
@@ -126,9 +113,8 @@ def _parse_ip(host: str) -> IPv4Address | IPv6Address | None:
 
 def _is_private(host: str) -> bool:
     ip = ip_address(host)
-    return (ip.is_private or ip in _CARRIER_NAT_NETWORK) and not (
-        ip.is_loopback or ip.is_link_local or ip.is_unspecified
-    )
+    is_routable = not (ip.is_loopback or ip.is_link_local or ip.is_unspecified)
+    return is_routable and (ip.is_private or ip in _CARRIER_NAT_NETWORK)
 
 
 def _is_public(host: str) -> bool:
@@ -136,8 +122,7 @@ def _is_public(host: str) -> bool:
 
 
 def _addresses() -> Iterator[str]:
-    """Yield the machine's IPv4 addresses and then its IPv6 addresses, each beginning with the default route's
-    interface."""
+    """Yield the machine's IPv4 and then its IPv6 addresses, each beginning with the default route's interface."""
     for addresses, default in ((interface_addresses(), default_interface()), (ipv6_addresses(), ipv6_interface())):
         if default in addresses:
             yield addresses[default]
@@ -149,23 +134,18 @@ def interface_addresses() -> dict[str, str]:
     addresses: dict[str, str] = {}
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
-            try:
+            with suppress(OSError):  # The interface has no address.
                 answer = fcntl.ioctl(probe, _SIOCGIFADDR, struct.pack("256s", name.encode()))
-            except OSError:
-                continue  # it has no address
-            addresses[name] = str(IPv4Address(answer[20:24]))
+                addresses[name] = str(IPv4Address(answer[20:24]))
     return addresses
 
 
 def default_interface(routes: Path = Path("/proc/net/route")) -> str | None:
     """Return the interface of the default route with the lowest metric, or None. Reads the kernel's table."""
     # The columns are: 0 interface, 1 destination, 3 flags, 6 metric, 7 mask.
-    defaults = [
-        (int(row[6]), row[0])
-        for row in _read_proc_table(routes)[1:]
-        if row[1] == "00000000" and row[7] == "00000000" and int(row[3], 16) & _ROUTE_UP_FLAG
-    ]
-    return min(defaults)[1] if defaults else None
+    defaults = [row for row in _read_proc_table(routes)[1:] if row[1] == "00000000" and row[7] == "00000000"]
+    usable = [(int(row[6]), row[0]) for row in defaults if int(row[3], 16) & _ROUTE_UP_FLAG]
+    return min(usable)[1] if usable else None
 
 
 def ipv6_addresses(table: Path = Path("/proc/net/if_inet6")) -> dict[str, str]:
@@ -180,12 +160,9 @@ def ipv6_addresses(table: Path = Path("/proc/net/if_inet6")) -> dict[str, str]:
 def ipv6_interface(routes: Path = Path("/proc/net/ipv6_route")) -> str | None:
     """Return the interface of the default IPv6 route with the lowest metric, or None."""
     # The columns are: 1 prefix length, 5 metric, 8 flags, 9 interface.
-    defaults = [
-        (int(row[5], 16), row[9])
-        for row in _read_proc_table(routes)
-        if row[1] == "00" and int(row[8], 16) & _ROUTE_UP_FLAG
-    ]
-    return min(defaults)[1] if defaults else None
+    defaults = [row for row in _read_proc_table(routes) if row[1] == "00"]
+    usable = [(int(row[5], 16), row[9]) for row in defaults if int(row[8], 16) & _ROUTE_UP_FLAG]
+    return min(usable)[1] if usable else None
 
 
 def _read_proc_table(table: Path) -> list[list[str]]:

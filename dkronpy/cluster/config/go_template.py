@@ -89,9 +89,8 @@ TEMPLATE_FIELDS: Final = (
 )  # fmt: skip
 _TIME_FIELDS: Final = ("StartTime", "FinishedAt")
 _STRING_REGEX: Final = r'"(?:\\.|[^"\\\n])*"|`[^`]*`'
-_ACTION_PATTERN: Final = re.compile(
-    rf"\{{\{{(-(?=\s))?((?:{_STRING_REGEX}|/\*.*?\*/|[^\"`])*?)((?<=\s)-)?\}}\}}", re.DOTALL
-)
+_ACTION_BODY_REGEX: Final = rf"(?:{_STRING_REGEX}|/\*.*?\*/|[^\"`])*?"
+_ACTION_PATTERN: Final = re.compile(rf"\{{\{{(-(?=\s))?({_ACTION_BODY_REGEX})((?<=\s)-)?\}}\}}", re.DOTALL)
 _OPERAND_PATTERN: Final = re.compile(rf"\s*(?:\.(\w+)(?:\.Format\s+({_STRING_REGEX}))?|({_STRING_REGEX}))(?=\s|$)")
 _WHITESPACE: Final = " \t\r\n"
 
@@ -125,16 +124,8 @@ class _Conditional:
     def parts(self, get_field: FieldGetter) -> tuple[_Part, ...]:
         """Return the parts that apply."""
         first, *others = (operand.get(get_field) for operand in self.operands)
-        match self.operator:
-            case "eq":
-                is_true = first in others
-            case "ne":
-                is_true = first not in others
-            case "not":
-                is_true = not first
-            case _:
-                is_true = bool(first)
-        return self.then if is_true else self.other
+        outcomes = {"eq": first in others, "ne": first not in others, "not": not first, "": bool(first)}
+        return self.then if outcomes[self.operator] else self.other
 
 
 _Part = str | _Value | _Conditional
@@ -165,8 +156,7 @@ def _render(parts: tuple[_Part, ...], get_field: FieldGetter, escape: Callable[[
 @lru_cache(maxsize=16)
 def parse_go_template(text: str) -> GoTemplate:
     """Parse a template. Raises ValueError, which says what is allowed."""
-    tokens = _tokenize(text)
-    parts, end = _parse_block(tokens)
+    parts, end = _parse_block(_tokenize(text))
     if end:
         raise ValueError(f"{{{{{end}}}}} has no {{{{if …}}}} before it")
     return GoTemplate(parts)
@@ -191,8 +181,7 @@ def _literal_text(text: str, trim: bool) -> str:
 
 
 def _parse_block(tokens: Iterator[tuple[str, str]]) -> tuple[tuple[_Part, ...], str]:
-    """Return the parts up to the `else` or `end` of the enclosing `if`, and that action. It is empty at the end of the
-    template."""
+    """Return the parts up to the `else` or `end` of the enclosing `if`, and that action, or "" if there is none."""
     parts: list[_Part] = []
     for text, action in tokens:
         parts.append(text)
@@ -233,13 +222,12 @@ def _parse_operands(text: str) -> tuple[_Value, ...]:
     position = 0
     while text[position:].strip(_WHITESPACE):
         match = _OPERAND_PATTERN.match(text, position)
-        if (
-            match is None
-            or (match[1] and match[1] not in TEMPLATE_FIELDS)
-            or (match[2] and match[1] not in _TIME_FIELDS)
-        ):
+        if match is None:
             raise _unsupported(text)
-        operands.append(_Value(match[1] or "", _parse_string(match[2] or match[3])))
+        field, layout, constant = match.groups()
+        if field and field not in (_TIME_FIELDS if layout else TEMPLATE_FIELDS):
+            raise _unsupported(text)
+        operands.append(_Value(field or "", _parse_string(layout or constant)))
         position = match.end()
     return tuple(operands)
 
@@ -256,7 +244,5 @@ def _parse_string(text: str | None) -> str:
 
 def _unsupported(action: str) -> ValueError:
     fields = ", ".join(f"{{{{.{name}}}}}" for name in TEMPLATE_FIELDS)
-    return ValueError(
-        f"{{{{{action.strip()}}}}} is not supported: use {fields}, "
-        '{{.StartTime.Format "…"}} or {{if eq .Success "true"}}…{{else}}…{{end}}'
-    )
+    actions = '{{.StartTime.Format "…"}} or {{if eq .Success "true"}}…{{else}}…{{end}}'
+    return ValueError(f"{{{{{action.strip()}}}}} is not supported: use {fields}, {actions}")

@@ -1,18 +1,14 @@
-"""Defines the types with which `settings.py` declares a node's settings, and lists the Dkron settings that are
-ignored."""
+"""Defines the types with which `settings.py` declares a node's settings, and lists Dkron's ignored settings."""
 
 from __future__ import annotations
 
 import difflib
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING
 
 from dkronpy.util.logs import escape_unprintable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 # ---- The description of a setting, and its names in flags, the environment and files.
 
@@ -28,7 +24,6 @@ class ValueKind(Enum):
     """The form in which users write a key's value."""
 
     ONE = auto()
-    """One value."""
     SWITCH = auto()
     """True or false; a bare flag means true."""
     LIST = auto()
@@ -141,12 +136,10 @@ _IGNORED_BY_REASON = {
 }
 IGNORED_SETTINGS: dict[str, str] = {name: reason for reason, names in _IGNORED_BY_REASON.items() for name in names}
 """Why each key has no effect."""
-IGNORED_SWITCHES = frozenset(
-    [
-        *("backend-tls", "enable-prometheus", "fast", "bootstrap", "rejoin-after-leave", "disable-name-resolution"),
-        *("client-cert-auth", "auto-tls", "disable-http-tls", "ui", "disable-usage-stats", "devmode"),
-    ]
-)
+IGNORED_SWITCHES = {
+    *("backend-tls", "enable-prometheus", "fast", "bootstrap", "rejoin-after-leave", "disable-name-resolution"),
+    *("client-cert-auth", "auto-tls", "disable-http-tls", "ui", "disable-usage-stats", "devmode"),
+}
 """The keys that take no value as a flag."""
 
 
@@ -207,9 +200,6 @@ class LogLevel(StrEnum):
 
 
 class LogFormat(StrEnum):
-    """The format of log lines."""
-
     TEXT = "text"
-    """Readable text."""
     JSON = "json"
     """One object per line."""

@@ -5,39 +5,25 @@ from __future__ import annotations
 import argparse
 import os
 import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
 from pydantic import ValidationError
 
+from dkronpy.cluster.config import sources
 from dkronpy.cluster.config.keys import Backend, SettingGroup, SettingInfo, SettingKey, SettingsError, ValueKind
 from dkronpy.cluster.config.settings import SETTING_KEYS, Settings
-from dkronpy.cluster.config.sources import (
-    CONFIG_SUFFIXES,
-    ConfigDiagnostics,
-    RawSetting,
-    find_file,
-    read_environment,
-    read_file,
-    read_flags,
-)
+from dkronpy.cluster.config.sources import CONFIG_SUFFIXES, ConfigDiagnostics, RawSetting
 from dkronpy.cluster.config.tokens import TokenFile, read_tokens
 from dkronpy.cluster.config.values import expand_path
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-CONFIG_FILE_KEY = SettingKey(
-    "config",
-    "config",
-    ValueKind.ONE,
-    SettingInfo(
-        SettingGroup.NODE, "FILE", f"use this configuration file ({', '.join(CONFIG_SUFFIXES)}); it must exist"
-    ),
-    "dkron.yml, .yaml, .json or .toml in /etc/dkron, ~/.dkron or ./config",
-)
+_FILE_HELP = f"use this configuration file ({', '.join(CONFIG_SUFFIXES)}); it must exist"
+_FILE_INFO = SettingInfo(SettingGroup.NODE, "FILE", _FILE_HELP)
+_FILE_DEFAULT = "dkron.yml, .yaml, .json or .toml in /etc/dkron, ~/.dkron or ./config"
+CONFIG_FILE_KEY = SettingKey("config", "config", ValueKind.ONE, _FILE_INFO, _FILE_DEFAULT)
 """The only key that a file can't hold."""
 
 
@@ -66,12 +52,11 @@ def load(
     `positional_arguments`, or are errors if that is None. Raises SettingsError with every problem and its source."""
     diagnostics = ConfigDiagnostics()
     all_keys = (*SETTING_KEYS.values(), CONFIG_FILE_KEY)
-    flags = read_flags(argv, all_keys, diagnostics, positional_arguments)
-    overrides = read_environment(environ, all_keys, diagnostics) | flags
-    path = _choose_file(
-        overrides.pop("config", None), config_directories(environ) if search is None else search, diagnostics
-    )
-    raw = overrides if path is None else read_file(path, SETTING_KEYS.values(), diagnostics) | overrides
+    flags = sources.read_flags(argv, all_keys, diagnostics, positional_arguments)
+    overrides = sources.read_environment(environ, all_keys, diagnostics) | flags
+    directories = config_directories(environ) if search is None else search
+    path = _choose_file(overrides.pop("config", None), directories, diagnostics)
+    raw = overrides if path is None else sources.read_file(path, SETTING_KEYS.values(), diagnostics) | overrides
     raw = dict(_printable_values(raw, diagnostics))
     tokens = _load_tokens(raw.get("http-token-file"), diagnostics)
     values: dict[str, Any] = {name.replace("-", "_"): item.value for name, item in raw.items()}
@@ -81,38 +66,35 @@ def load(
         raise SettingsError([*diagnostics.problems, *_describe_errors(error, raw)]) from None
     if diagnostics.problems:
         raise SettingsError(diagnostics.problems)
-
-    def warn_unused(names: Iterable[str], reason: str) -> None:
-        diagnostics.warnings.extend(
-            f"{raw[name].source}: has no effect, because {reason}" for name in names if name in raw and raw[name].value
-        )
-
-    if settings.backend is Backend.EMBEDDED:
-        warn_unused(_EXTERNAL_STORE_KEYS, f"the embedded store is in data-dir {settings.data_dir}")
-    else:
-        warn_unused(("etcd", "etcd-port", "etcd-quota"), "servers run an etcd only for the embedded store")
-    if settings.history_server is None:
-        warn_unused(("history-password", "history-password-file"), "the history is not in a database server")
-    if settings.oidc_issuer.startswith("http:") and urlsplit(settings.oidc_issuer).hostname not in _LOOPBACK_HOSTS:
-        diagnostics.warnings.append(
-            f"{raw['oidc-issuer'].source}: without TLS, others on the network can sign in as anybody: use https"
-        )
-    diagnostics.warnings.extend(
-        f"{raw['retry-join'].source}: {warning}" for lookup in settings.lookups for warning in lookup.warnings
-    )
-    if settings.job_dir is not None and not settings.server:
-        warn_unused(["job-dir"], "only servers read a job directory")
-    for name in ("webhook", "pre-webhook"):
-        endpoint = f"{name}-endpoint"
-        payload = f"{name}-payload"
-        if endpoint in raw and raw[endpoint].value and not (payload in raw and raw[payload].value):
-            diagnostics.warnings.append(f"{raw[endpoint].source}: has no effect without {payload}")
     source = {name: raw[name].source if name in raw else "default" for name in SETTING_KEYS}
-    return LoadedSettings(settings, tuple(diagnostics.warnings), source, path)
+    warnings = [f"{source[name]}: {text}" for name, text in _find_warnings(settings, raw) if _is_set(name, raw)]
+    return LoadedSettings(settings, (*diagnostics.warnings, *warnings), source, path)
 
 
-_LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
-_EXTERNAL_STORE_KEYS = tuple(name for name in SETTING_KEYS if name.startswith("backend-"))
+def _is_set(name: str, raw: Mapping[str, RawSetting]) -> bool:
+    return name in raw and bool(raw[name].value)
+
+
+def _find_warnings(settings: Settings, raw: Mapping[str, RawSetting]) -> Iterator[tuple[str, str]]:
+    """Yield the names of settings, each with the warning to give if the user has set it."""
+    if settings.backend is Backend.EMBEDDED:
+        unused = f"has no effect, because the embedded store is in data-dir {settings.data_dir}"
+        yield from ((name, unused) for name in SETTING_KEYS if name.startswith("backend-"))
+    else:
+        for name in ("etcd", "etcd-port", "etcd-quota"):
+            yield name, "has no effect, because servers run an etcd only for the embedded store"
+    if settings.history_server is None:
+        for name in ("history-password", "history-password-file"):
+            yield name, "has no effect, because the history is not in a database server"
+    loopback_hosts = ("localhost", "127.0.0.1", "::1")
+    if settings.oidc_issuer.startswith("http:") and urlsplit(settings.oidc_issuer).hostname not in loopback_hosts:
+        yield "oidc-issuer", "without TLS, others on the network can sign in as anybody: use https"
+    yield from (("retry-join", warning) for lookup in settings.lookups for warning in lookup.warnings)
+    if settings.job_dir is not None and not settings.server:
+        yield "job-dir", "has no effect, because only servers read a job directory"
+    for name in ("webhook", "pre-webhook"):
+        if not _is_set(f"{name}-payload", raw):
+            yield f"{name}-endpoint", f"has no effect without {name}-payload"
 
 
 def add_agent_arguments(parser: argparse.ArgumentParser, groups: Iterable[SettingGroup] = SettingGroup) -> None:
@@ -127,9 +109,8 @@ def add_agent_arguments(parser: argparse.ArgumentParser, groups: Iterable[Settin
             if key.kind is ValueKind.SWITCH:
                 section.add_argument(f"--{key.flag}", action="store_true", default=argparse.SUPPRESS, help=help_text)
             else:
-                section.add_argument(
-                    f"--{key.flag}", metavar=key.info.placeholder, default=argparse.SUPPRESS, help=help_text
-                )
+                metavar = key.info.placeholder
+                section.add_argument(f"--{key.flag}", metavar=metavar, default=argparse.SUPPRESS, help=help_text)
 
 
 def config_directories(environ: Mapping[str, str]) -> list[Path]:
@@ -141,25 +122,21 @@ def config_directories(environ: Mapping[str, str]) -> list[Path]:
 def _choose_file(config: RawSetting | None, search: Sequence[Path], diagnostics: ConfigDiagnostics) -> Path | None:
     """Return the file to read: the given one, or the first that exists."""
     if config is None:
-        return find_file(search, diagnostics)
+        return sources.find_file(search, diagnostics)
     text = str(config.value)
-    if not text or not text.isprintable():
-        diagnostics.problems.append(f"{config.source}: {text!r} is not a path")
-        return None
     try:
+        if not text or not text.isprintable():
+            raise ValueError(f"{text!r} is not a path")
         path = expand_path(text)
+        if not os.path.isfile(path):  # Path.is_file would raise without permission
+            raise ValueError(f"no such file: {path}")
     except ValueError as error:
         diagnostics.problems.append(f"{config.source}: {error}")
-        return None
-    if not os.path.isfile(path):  # Path.is_file would raise without permission
-        diagnostics.problems.append(f"{config.source}: no such file: {path}")
         return None
     return path
 
 
-def _printable_values(
-    raw: Mapping[str, RawSetting], diagnostics: ConfigDiagnostics
-) -> Iterator[tuple[str, RawSetting]]:
+def _printable_values(raw: dict[str, RawSetting], diagnostics: ConfigDiagnostics) -> Iterator[tuple[str, RawSetting]]:
     """Yield the values that have no control characters, and report the others: such characters would garble a log."""
     for name, item in raw.items():
         parts = [item.value] if isinstance(item.value, str) else item.value

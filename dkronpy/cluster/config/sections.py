@@ -36,13 +36,7 @@ class NotificationSettings(BaseModel):
     public_url: Annotated[
         str,
         values.web_address,
-        SettingInfo(
-            SettingGroup.NOTIFICATIONS,
-            "URL",
-            "where people reach the dashboard, without its /ui/; notifications link to it",
-            "none",
-            reloadable=True,
-        ),
+        _notification_info("URL", "where users reach the dashboard, without its /ui/; notifications link to it"),
     ] = ""
     heartbeat_url: Annotated[
         str,
@@ -52,7 +46,6 @@ class NotificationSettings(BaseModel):
             "URL",
             "a monitor's URL that the leader calls each minute while the cluster schedules; set it on every server, in "
             "the environment or a file",
-            "none",
         ),
     ] = Field(default="", repr=False)
 
@@ -62,7 +55,6 @@ class NotificationSettings(BaseModel):
             "HOST",
             "the mail server for Dkron's reports: every run of a job with owner_email is mailed, unless the job "
             "names its channels. Notifications don't need it",
-            "none",
         ),
     ] = ""
     mail_port: Annotated[
@@ -71,16 +63,11 @@ class NotificationSettings(BaseModel):
         AfterValidator(lambda port: port or SMTP_PORT),
         _notification_info("PORT", "the port of the mail server; 0 means 25"),
     ] = SMTP_PORT
-    mail_username: Annotated[
-        str, _notification_info("NAME", "the user of the mail server, if it needs one", "none")
-    ] = ""
+    mail_username: Annotated[str, _notification_info("NAME", "the user of the mail server, if it needs one")] = ""
     mail_password: Annotated[
         str,
         _notification_info(
-            "PASSWORD",
-            "that user's password; set it in the environment or a file, not in a flag",
-            "none",
-            kind=ValueKind.EXACT,
+            "PASSWORD", "that user's password; set it in the environment or a file, not in a flag", kind=ValueKind.EXACT
         ),
     ] = Field(default="", repr=False)
     mail_from: Annotated[str, _notification_info("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
@@ -103,14 +90,12 @@ class NotificationSettings(BaseModel):
     webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "where to POST a report after each execution", "none", legacy_name="webhook-url"),
+        _notification_info("URL", "where to POST a report after each execution", legacy_name="webhook-url"),
     ] = Field(default="", repr=False)
     webhook_payload: Annotated[
         str,
         values.template,
-        _notification_info(
-            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
-        ),
+        _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
     ] = Field(default="", repr=False)
     webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
@@ -122,16 +107,12 @@ class NotificationSettings(BaseModel):
     pre_webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info(
-            "URL", "where to POST a report when an execution starts", "none", legacy_name="pre-webhook-url"
-        ),
+        _notification_info("URL", "where to POST a report when an execution starts", legacy_name="pre-webhook-url"),
     ] = Field(default="", repr=False)
     pre_webhook_payload: Annotated[
         str,
         values.template,
-        _notification_info(
-            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
-        ),
+        _notification_info("TEMPLATE", "the body of that request; without one, nothing is sent", kind=ValueKind.TEXT),
     ] = Field(default="", repr=False)
     pre_webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
@@ -146,12 +127,11 @@ class NotificationSettings(BaseModel):
     cronitor_endpoint: Annotated[
         str,
         values.secret_url,
-        _notification_info("URL", "tell Cronitor at this address when an execution starts and ends", "none"),
+        _notification_info("URL", "tell Cronitor at this address when an execution starts and ends"),
     ] = Field(default="", repr=False)
 
 
-# ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers. All of them are part of
-# `Settings`.
+# ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers.
 
 _sign_in_info = partial(SettingInfo, SettingGroup.SIGN_IN, reloadable=True)
 
@@ -162,18 +142,15 @@ class SignInSettings(BaseModel):
     oidc_issuer: Annotated[
         str,
         values.issuer,
-        _sign_in_info(
-            "URL", "let people sign in at this OpenID Connect provider, and require it for HTTP requests", "none"
-        ),
+        _sign_in_info("URL", "let users sign in at this OpenID Connect provider, and require it for HTTP requests"),
     ] = ""
     oidc_name: Annotated[str, _sign_in_info("NAME", "what the dashboard calls the provider", "the issuer's host")] = ""
-    oidc_client_id: Annotated[str, _sign_in_info("ID", "the name of this cluster at the provider", "none")] = ""
+    oidc_client_id: Annotated[str, _sign_in_info("ID", "the name of this cluster at the provider")] = ""
     oidc_client_secret: Annotated[
         str,
         _sign_in_info(
             "SECRET",
             "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
-            "none",
             kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
@@ -191,7 +168,7 @@ class SignInSettings(BaseModel):
         str,
         _sign_in_info(
             "CLAIM",
-            "the name under which changes are recorded; people must not be able to choose it freely",
+            "the name under which changes are recorded; users must not be able to choose it freely",
             "preferred_username, or else email",
         ),
     ] = ""
@@ -202,14 +179,10 @@ class SignInSettings(BaseModel):
     auth_proxy_header: Annotated[
         str,
         values.header_name,
-        _sign_in_info(
-            "NAME", "the header in which a proxy that signs people in names them, such as Remote-User", "none"
-        ),
+        _sign_in_info("NAME", "the header in which a proxy that signs users in names them, such as Remote-User"),
     ] = ""
     auth_proxy_groups_header: Annotated[
-        str,
-        values.header_name,
-        _sign_in_info("NAME", "the header in which it names their groups, separated by commas", "none"),
+        str, values.header_name, _sign_in_info("NAME", "the header in which it names their groups, separated by commas")
     ] = ""
     auth_proxy_from: Annotated[
         tuple[IPv4Network | IPv6Network, ...],
@@ -219,7 +192,7 @@ class SignInSettings(BaseModel):
 
     sign_in_admins: Annotated[
         tuple[str, ...],
-        _sign_in_info("GROUP", "a group whose members have the role admin, or user:NAME for one person; repeatable"),
+        _sign_in_info("GROUP", "a group whose members have the role admin, or user:NAME for one user; repeatable"),
     ] = ()
     session_lifetime: Annotated[
         DurationNs,

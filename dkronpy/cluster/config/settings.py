@@ -3,29 +3,19 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Iterator
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Self, get_origin
+from typing import Annotated, Any, Self, get_origin
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
+from pydantic.fields import FieldInfo
 
-from dkronpy.cluster.config import values
+from dkronpy.cluster.config import keys, values
 from dkronpy.cluster.config.addresses import HostPort, parse_address, reachable_ip
-from dkronpy.cluster.config.keys import (
-    BACKEND_ALIASES,
-    Backend,
-    JobDirRemove,
-    LogFormat,
-    LogLevel,
-    NetworkProfile,
-    SettingGroup,
-    SettingInfo,
-    SettingKey,
-    TakeOver,
-    ValueKind,
-)
+from dkronpy.cluster.config.keys import Backend, NetworkProfile, SettingGroup, SettingInfo, SettingKey, ValueKind
 from dkronpy.cluster.config.sections import NotificationSettings, SignInSettings
 from dkronpy.cluster.config.tokens import FileToken
 from dkronpy.cluster.config.values import OptionalPath, Switch
@@ -35,11 +25,6 @@ from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.values.units import DurationNs, format_duration, parse_duration, parse_size
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from pydantic.fields import FieldInfo
 
 HTTP_PORT = 8080
 GOSSIP_PORT = 8946
@@ -86,10 +71,8 @@ def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
 
 
 class Settings(SignInSettings, NotificationSettings):
-    """A node's settings: checked, and with every default filled in. Addresses are resolved.
-
-    Raises pydantic.ValidationError for invalid values; `load` turns that into SettingsError.
-    """
+    """A node's checked settings, with all defaults filled in and addresses resolved. Invalid values raise
+    pydantic.ValidationError, which `load` turns into SettingsError."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -264,7 +247,7 @@ class Settings(SignInSettings, NotificationSettings):
         _cluster_info("URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
     ] = ()
     standby_token: Annotated[
-        str, _cluster_info("TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none")
+        str, _cluster_info("TOKEN", "an admin's token of that cluster; set it in the environment or a file")
     ] = Field(default="", repr=False)
     standby_after: Annotated[
         DurationNs,
@@ -278,27 +261,27 @@ class Settings(SignInSettings, NotificationSettings):
 
     data_dir: Annotated[Path, values.path, _storage_info("DIR", "where the node keeps its files")] = Path("dkron.data")
     take_over: Annotated[
-        TakeOver,
-        values.choice(TakeOver),
+        keys.TakeOver,
+        values.choice(keys.TakeOver),
         _storage_info(
             "WHEN",
             "when a new cluster takes over the jobs that Dkron has left in data-dir: once the majority of its servers "
             "is replaced, alone (at once), or never",
         ),
-    ] = TakeOver.MAJORITY
+    ] = keys.TakeOver.MAJORITY
     job_dir: Annotated[
         OptionalPath,
         _storage_info("DIR", "keep the cluster's jobs in sync with this configuration directory of dsari; for servers"),
     ] = None
     job_dir_remove: Annotated[
-        JobDirRemove,
-        values.choice(JobDirRemove),
+        keys.JobDirRemove,
+        values.choice(keys.JobDirRemove),
         _storage_info(
             "ACTION",
             "what to do with jobs that disappear from job-dir: disable them until they are back, or delete them with "
             "their history",
         ),
-    ] = JobDirRemove.DISABLE
+    ] = keys.JobDirRemove.DISABLE
     trigger_dir: Annotated[
         Path,
         values.path,
@@ -310,7 +293,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = Field(default_factory=lambda data: data["data_dir"] / "trigger")
     backend: Annotated[
         Backend,
-        values.choice(Backend, BACKEND_ALIASES),
+        values.choice(Backend, keys.BACKEND_ALIASES),
         _storage_info(
             "NAME",
             "the store of jobs and runs in flight: embedded (or boltdb), which the servers keep themselves; or etcd "
@@ -327,23 +310,22 @@ class Settings(SignInSettings, NotificationSettings):
         tuple[str, ...],
         _storage_info("ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
     ] = ()
-    backend_username: Annotated[str, _storage_info("NAME", "the user of the store, if it has users", "none")] = ""
+    backend_username: Annotated[str, _storage_info("NAME", "the user of the store, if it has users")] = ""
     backend_password: Annotated[
         str,
         _storage_info(
             "PASSWORD",
             "that user's password, or a token; set it in the environment or a file, not in a flag",
-            "none",
             kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     backend_sentinel_username: Annotated[
-        str, _storage_info("NAME", "the user of Redis' Sentinels, if it is not the default user", "none")
+        str, _storage_info("NAME", "the user of Redis' Sentinels, if it is not the default user")
     ] = ""
     backend_sentinel_password: Annotated[
         str,
         _storage_info(
-            "PASSWORD", "the password of Redis' Sentinels, if it is not backend-password", "none", kind=ValueKind.EXACT
+            "PASSWORD", "the password of Redis' Sentinels, if it is not backend-password", kind=ValueKind.EXACT
         ),
     ] = Field(default="", repr=False)
     backend_ca_file: Annotated[
@@ -368,7 +350,6 @@ class Settings(SignInSettings, NotificationSettings):
             "PASSWORD",
             "the password for the database of the history, if its URL has none; set it in the environment or a file, "
             "not in a flag",
-            "none",
             kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
@@ -383,22 +364,22 @@ class Settings(SignInSettings, NotificationSettings):
     retention_age: Annotated[
         DurationNs | None,
         values.retention_age,
-        _storage_info("DURATION", "how long the history keeps executions, or none", "none"),
+        _storage_info("DURATION", "how long the history keeps executions, or none"),
     ] = None
     retention_size: Annotated[
         int | None,
         values.retention_limit(parse_size),
-        _storage_info("SIZE", "how much output of each job the history keeps, such as 500MB, or none", "none"),
+        _storage_info("SIZE", "how much output of each job the history keeps, such as 500MB, or none"),
     ] = None
     retention_failed_count: Annotated[
         int | None,
         values.retention_limit(values.parse_count),
-        _storage_info("NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
+        _storage_info("NUMBER", "how many failed executions the history keeps, if not retention-count"),
     ] = None
     retention_failed_age: Annotated[
         DurationNs | None,
         values.retention_age,
-        _storage_info("DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
+        _storage_info("DURATION", "how long the history keeps failed executions, if not retention-age"),
     ] = None
     retention_output: Annotated[
         int,
@@ -412,25 +393,24 @@ class Settings(SignInSettings, NotificationSettings):
     ] = parse_duration("365d")
 
     log_level: Annotated[
-        LogLevel,
-        values.choice(LogLevel, {"warn": "warning", "fatal": "critical", "panic": "critical"}),
+        keys.LogLevel,
+        values.choice(keys.LogLevel, {"warn": "warning", "fatal": "critical", "panic": "critical"}),
         _logging_info(
             "LEVEL",
             "the lowest level to log: debug, info, warning (warn), error or critical (fatal, panic)",
             reloadable=True,
         ),
-    ] = LogLevel.INFO
+    ] = keys.LogLevel.INFO
     log_format: Annotated[
-        LogFormat, values.choice(LogFormat), _logging_info("FORMAT", "text, or json: one object per line")
-    ] = LogFormat.TEXT
+        keys.LogFormat, values.choice(keys.LogFormat), _logging_info("FORMAT", "text, or json: one object per line")
+    ] = keys.LogFormat.TEXT
     activity_log: Annotated[
         str,
         values.activity_log,
         _logging_info(
             "FILE",
-            "append each act that this server records to this file, as a line of JSON; or send it to syslog: write "
-            "syslog, or udp:// or tcp://HOST:PORT",
-            "none",
+            "append each audit event that this server records to this file, as a line of JSON; or send it to syslog: "
+            "write syslog, or udp:// or tcp://HOST:PORT",
         ),
     ] = ""
 
@@ -487,27 +467,21 @@ class Settings(SignInSettings, NotificationSettings):
     def _conflicts(self) -> Iterator[str]:
         """Yield a problem for each set of settings that don't work together."""
         if self.advertise_addr.is_unspecified:
-            yield (
-                f"advertise-addr {self.advertise_addr}: other nodes can't reach that: "
-                "add --advertise-addr with an address of this machine"
-            )
+            fix = "add --advertise-addr with an address of this machine"
+            yield f"advertise-addr {self.advertise_addr}: other nodes can't reach that: {fix}"
         open_http = self.server and not self.http_addr.is_loopback
         authenticates = self.http_token_file or self.http_client_ca_file or self.requires_authentication
         if open_http and not (authenticates or self.allow_unauthenticated):
-            yield (
-                f"http-addr {self.http_addr} is open to other machines: add --http-token-file FILE to require tokens, "
-                "or --allow-unauthenticated to accept everyone"
-            )
+            fix = "add --http-token-file FILE to require tokens, or --allow-unauthenticated to accept everyone"
+            yield f"http-addr {self.http_addr} is open to other machines: {fix}"
         if (self.http_cert_file is None) != (self.http_key_file is None):
             yield "http-cert-file and http-key-file: set both or neither"
         if self.http_client_ca_file is not None and self.http_cert_file is None:
             yield "http-client-ca-file: add http-cert-file and http-key-file, or remove it"
         yield from self.sign_in_conflicts()
         if not (self.bind_addr.is_loopback or self.encrypt or self.allow_unencrypted):
-            yield (
-                f"bind-addr {self.bind_addr} (gossip and RPC) is open to other machines: "
-                "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone"
-            )
+            fix = "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone"
+            yield f"bind-addr {self.bind_addr} (gossip and RPC) is open to other machines: {fix}"
         if self.backend is not Backend.EMBEDDED:
             if self.history.startswith("sqlite:"):
                 yield f"history {self.history}: other servers can't read that file: remove it, or name a database"
@@ -542,8 +516,7 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def http_host(self) -> str:
-        """The host on which the API listens. If it equals `bind-addr`'s host, it is extended to IPv6 like
-        `bind_host`."""
+        """The host on which the API listens. If it is `bind-addr`'s host, it is extended to IPv6 like `bind_host`."""
         return self.bind_host if self.http_addr.host == self.bind_addr.host else self.http_addr.host
 
     @property
@@ -589,53 +562,47 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def history_server(self) -> str | None:
-        """The kind of database server that holds the history, such as `postgresql`, or None. It names a pip extra
-        too."""
+        """The kind of database server that holds the history, such as `postgresql`, or None. It is a pip extra too."""
         return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
 
 
-def _kind(field: FieldInfo, about: SettingInfo) -> ValueKind:
-    if about.kind is not None:
-        return about.kind
+def _kind(field: FieldInfo, info: SettingInfo) -> ValueKind:
+    if info.kind is not None:
+        return info.kind
     if field.annotation is bool:
         return ValueKind.SWITCH
     kinds: dict[object, ValueKind] = {tuple: ValueKind.LIST, dict: ValueKind.TAGS}
     return kinds.get(get_origin(field.annotation), ValueKind.ONE)
 
 
-def _default_text(field: FieldInfo, about: SettingInfo) -> str:
+def _default_text(field: FieldInfo, info: SettingInfo) -> str:
     """Return a field's default as users write it."""
     default = field.default
-    if about.default:
-        return about.default
+    if info.default:
+        return info.default
     if default is False:
         return "false"
-    if default is None or isinstance(default, (tuple, dict)):
+    if default in (None, "") or isinstance(default, (tuple, dict)):
         return "none"
-    return format_duration(default) if about.placeholder == "DURATION" else str(default)
+    return format_duration(default) if info.placeholder == "DURATION" else str(default)
 
 
-def _keys() -> dict[str, SettingKey]:
-    keys: dict[str, SettingKey] = {}
+def _describe_fields() -> Iterator[SettingKey]:
     for field_name, field in Settings.model_fields.items():
-        for about in field.metadata:
-            if isinstance(about, SettingInfo):
+        for info in field.metadata:
+            if isinstance(info, SettingInfo):
                 name = field_name.replace("_", "-")
-                keys[name] = SettingKey(
-                    name, about.flag or name, _kind(field, about), about, _default_text(field, about)
-                )
-    return keys
+                yield SettingKey(name, info.flag or name, _kind(field, info), info, _default_text(field, info))
 
 
-SETTING_KEYS: dict[str, SettingKey] = _keys()
+SETTING_KEYS = {key.name: key for key in _describe_fields()}
 """Every key by its name in a file, in the order of the settings."""
 
 
 def diff_settings(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
     """Return the keys whose values differ: those that a running node applies at once, and those that need a restart."""
-    differing = {
-        name for name in SETTING_KEYS if getattr(old, name.replace("-", "_")) != getattr(new, name.replace("-", "_"))
-    }
+    fields = {name: name.replace("-", "_") for name in SETTING_KEYS}
+    differing = {name for name, field in fields.items() if getattr(old, field) != getattr(new, field)}
     if old.tokens != new.tokens:
         differing.add("http-token-file")
     reloadable = frozenset(name for name in differing if SETTING_KEYS[name].info.reloadable)

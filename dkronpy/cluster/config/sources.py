@@ -1,13 +1,13 @@
-"""Reads the raw text of settings from flags, environment variables and files, and records where each value came
-from."""
+"""Reads the raw text of settings from flags, environment variables and files, and records each value's source."""
 
 from __future__ import annotations
 
 import os
 import re
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from dkronpy.cluster.config.keys import (
     IGNORED_SETTINGS,
@@ -23,17 +23,14 @@ from dkronpy.core.values.scalars import as_text
 from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import read_text
 
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-
 # ---- Values stay text, because YAML would misread `8:30`, `no` or `0012`. Each setting has its own parser.
 
 CONFIG_SUFFIXES: Final = (".yml", ".yaml", ".json", ".toml")
+_SUFFIXES_TEXT: Final = f"{', '.join(CONFIG_SUFFIXES[:-1])} or {CONFIG_SUFFIXES[-1]}"
 
 
 def read_config(path: Path) -> object:
-    """Return the content of a file in the format of its suffix. Raises OSError, and ValueError with the place in the
-    file."""
+    """Parse a file in the format of its suffix. Raises OSError, and ValueError with the position in the file."""
     return parse_single_document(read_text(path), path.suffix.lower())
 
 
@@ -57,17 +54,15 @@ def strip_quotes(text: str) -> str:
 UNSUPPORTED_SUFFIXES = (".hcl", ".properties")
 """Dkron reads these too; dkronpy does not."""
 
-_NON_SETTING_VARIABLES = frozenset(
-    [
-        *("DKRON_API_URL", "DKRON_API_TOKEN", "DKRON_API_CA_FILE", "DKRON_API_CERT_FILE", "DKRON_API_KEY_FILE"),
-        "DKRON_SOURCE_TOKENS",
-        # Set for every execution, which may start an agent.
-        *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH"),
-        # Settings of django-dkron. Its `run_dkron` passes its environment on to the agent.
-        *("DKRON_URL", "DKRON_PATH", "DKRON_BIN_DIR", "DKRON_VERSION", "DKRON_DOWNLOAD_URL_TEMPLATE", "DKRON_WORKDIR"),
-        *("DKRON_JOB_LABEL", "DKRON_API_AUTH", "DKRON_TOKEN", "DKRON_NAMESPACE", "DKRON_SENTRY_CRON_URL"),
-    ]
-)
+_NON_SETTING_VARIABLES = {
+    *("DKRON_API_URL", "DKRON_API_TOKEN", "DKRON_API_CA_FILE", "DKRON_API_CERT_FILE", "DKRON_API_KEY_FILE"),
+    "DKRON_SOURCE_TOKENS",
+    # Set for every execution, which may start an agent.
+    *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH"),
+    # Settings of django-dkron. Its `run_dkron` passes its environment on to the agent.
+    *("DKRON_URL", "DKRON_PATH", "DKRON_BIN_DIR", "DKRON_VERSION", "DKRON_DOWNLOAD_URL_TEMPLATE", "DKRON_WORKDIR"),
+    *("DKRON_JOB_LABEL", "DKRON_API_AUTH", "DKRON_TOKEN", "DKRON_NAMESPACE", "DKRON_SENTRY_CRON_URL"),
+}
 _SERVICE_NAME_PATTERN = re.compile(r"DKRON_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?)")
 _SERVICE_URL_PATTERN = re.compile(r"(tcp|udp|sctp)://.*")
 
@@ -106,9 +101,8 @@ def read_flags(
     for argument in arguments:
         if discovery_flag and not argument.startswith("-") and (positionals is None or is_provider_line(argument)):
             # The shell has split an unquoted `provider=…` specification, and this part may be a secret.
-            if (
-                problem := f"{discovery_flag}: put the provider's whole line in single quotes"
-            ) not in diagnostics.problems:
+            problem = f"{discovery_flag}: put the provider's whole line in single quotes"
+            if problem not in diagnostics.problems:
                 diagnostics.problems.append(problem)
             continue
         if positionals is not None and not argument.startswith("-"):
@@ -130,9 +124,8 @@ def read_flags(
         if not equals:
             value = "true" if is_switch else next(arguments, None)
             if value is None or (value.startswith("--") and value.partition("=")[0][2:] in flags):
-                diagnostics.problems.append(
-                    f"{source}: the value is missing: write {source}={key.info.placeholder if key else 'VALUE'}"
-                )
+                placeholder = key.info.placeholder if key else "VALUE"
+                diagnostics.problems.append(f"{source}: the value is missing: write {source}={placeholder}")
                 if value is None:
                     break
                 # The next argument is another flag, so put it back.
@@ -153,9 +146,8 @@ def read_environment(
     environ: Mapping[str, str], keys: Iterable[SettingKey], diagnostics: ConfigDiagnostics
 ) -> dict[str, RawSetting]:
     """Read the DKRON_… variables. An empty value counts as not set, even in quotes."""
-    variables = {
-        variable_name(name).removeprefix(VARIABLE_PREFIX): key for key in keys for name in _names(key.flag, key)
-    }
+    flags = {name: key for key in keys for name in _names(key.flag, key)}
+    variables = {variable_name(name).removeprefix(VARIABLE_PREFIX): key for name, key in flags.items()}
     ignored = {variable_name(name): name for name in IGNORED_SETTINGS}
     settings: dict[str, RawSetting] = {}
     for name, text in environ.items():
@@ -170,9 +162,8 @@ def read_environment(
         if key is not None:
             if key.kind not in (ValueKind.TEXT, ValueKind.HEADERS) and re.search(r"\s#", text):
                 diagnostics.warnings.append(f"{name}: the # is part of the value: put comments on their own lines")
-            value = _value(
-                text, key.kind, name, diagnostics, _TAG_VARIABLE_SEPARATOR if key.kind is ValueKind.TAGS else None
-            )
+            separator = _TAG_VARIABLE_SEPARATOR if key.kind is ValueKind.TAGS else None
+            value = _value(text, key.kind, name, diagnostics, separator)
             _add(settings, key, RawSetting(value, name), diagnostics, older=name != key.variable)
         elif name in ignored:
             diagnostics.warn_ignored(ignored[name], name)
@@ -190,7 +181,7 @@ def find_file(search: Sequence[Path], diagnostics: ConfigDiagnostics) -> Path | 
             if not os.path.exists(candidate):  # Path.exists would raise without permission
                 continue
             if suffix in UNSUPPORTED_SUFFIXES:
-                diagnostics.warnings.append(f"{candidate}: ignored: convert it to {_suffixes()}")
+                diagnostics.warnings.append(f"{candidate}: ignored: convert it to {_SUFFIXES_TEXT}")
             elif file is not None:
                 diagnostics.warnings.append(f"{candidate}: ignored: {file} comes first")
             else:
@@ -201,7 +192,7 @@ def find_file(search: Sequence[Path], diagnostics: ConfigDiagnostics) -> Path | 
 def read_file(path: Path, keys: Iterable[SettingKey], diagnostics: ConfigDiagnostics) -> dict[str, RawSetting]:
     """Read a configuration file in the format of its suffix."""
     if path.suffix.lower() not in CONFIG_SUFFIXES:
-        diagnostics.problems.append(f"{path}: the name of a configuration file must end in {_suffixes()}")
+        diagnostics.problems.append(f"{path}: the name of a configuration file must end in {_SUFFIXES_TEXT}")
         return {}
     try:
         content = read_config(path)
@@ -239,13 +230,8 @@ def _from_map(
             diagnostics.problems.append(f"{source}: is the same setting as {spellings[normalized]}: keep one of them")
         elif value is not None:
             try:
-                _add(
-                    settings,
-                    key,
-                    RawSetting(_file_value(value, key.kind), source),
-                    diagnostics,
-                    older=normalized != _normalize_key(key.name),
-                )
+                item = RawSetting(_file_value(value, key.kind), source)
+                _add(settings, key, item, diagnostics, older=normalized != _normalize_key(key.name))
             except ValueError as error:
                 diagnostics.problems.append(f"{source}: {error}")
         elif key.kind is ValueKind.SWITCH:
@@ -358,9 +344,7 @@ def _split_values(text: str, kind: ValueKind, separator: str | None = None) -> l
     parts = [part for part in map(strip_quotes, re.split(separator or _SEPARATORS[kind], strip_quotes(text))) if part]
     if kind is not ValueKind.TAGS:
         return parts
-    return [
-        "=".join([name.strip(), *map(strip_quotes, rest)]) for name, *rest in (part.split("=", 1) for part in parts)
-    ]
+    return ["=".join([name.strip(), *map(strip_quotes, rest)]) for name, *rest in (tag.split("=", 1) for tag in parts)]
 
 
 def _split_peers(text: str) -> list[str]:
@@ -379,10 +363,5 @@ def _peer_parts(entry: str) -> list[str]:
 
 def _is_kubernetes_variable(name: str, text: str) -> bool:
     """Return whether Kubernetes has set the variable for a service whose name begins with "dkron"."""
-    return bool(
-        _SERVICE_NAME_PATTERN.fullmatch(name) or (name.endswith("_PORT") and _SERVICE_URL_PATTERN.fullmatch(text))
-    )
-
-
-def _suffixes() -> str:
-    return f"{', '.join(CONFIG_SUFFIXES[:-1])} or {CONFIG_SUFFIXES[-1]}"
+    is_service_url = name.endswith("_PORT") and _SERVICE_URL_PATTERN.fullmatch(text)
+    return bool(is_service_url or _SERVICE_NAME_PATTERN.fullmatch(name))

@@ -11,13 +11,11 @@ import re
 import stat
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final, NamedTuple
+from pathlib import Path
+from typing import Final, NamedTuple
 
 from dkronpy.cluster.config.keys import did_you_mean
 from dkronpy.util.files.text import FormatError, decode_text, read_bytes
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 _MIN_TOKEN_CHARS: Final = 16
 _FORMAT_HINT: Final = "write one token per line: read|write TOKEN [NAME]"
@@ -45,8 +43,6 @@ class FileToken:
 
 @dataclass(frozen=True, slots=True)
 class TokenFile:
-    """The tokens of a file, and the problems and warnings about it."""
-
     tokens: tuple[FileToken, ...]
     problems: tuple[str, ...]
     warnings: tuple[str, ...]
@@ -142,9 +138,8 @@ def _parse_line(text: str) -> _TokenLine | None:
     hint = "the # is part of the token: put a blank before it if it starts a comment"
     if len(old) < _MIN_TOKEN_CHARS:
         return line._replace(hint=f"{hint}. The part before the # is no longer accepted as a token")
-    return line._replace(
-        earlier=old, hint=f"{hint}. The part before the # is still accepted, too: put the token in quotes to stop that"
-    )
+    hint += ". The part before the # is still accepted, too: put the token in quotes to stop that"
+    return line._replace(earlier=old, hint=hint)
 
 
 def _unquote(word: str) -> str:

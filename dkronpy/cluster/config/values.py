@@ -7,11 +7,12 @@ from __future__ import annotations
 import base64
 import binascii
 import re
+from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, StrEnum
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
+from typing import Annotated, Any, TypeAlias
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator
@@ -26,9 +27,6 @@ from dkronpy.core.options.processors import validate_syslog_address
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import DurationNs, format_duration, format_size, parse_duration, parse_size
 from dkronpy.plugins.found import EXECUTORS, offered
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
 
 _INTEGER_PATTERN = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")
 """Up to two decimal zeros are accepted, because some programs write 3.0. 1.000 is not: it may mean a thousand."""
@@ -64,6 +62,11 @@ def _from_text(parse: Callable[[str], object], *, optional: bool = False) -> Bef
         return parse(value) if isinstance(value, str) else value
 
     return BeforeValidator(validate)
+
+
+def _from_each_text(parse: Callable[[str], object]) -> BeforeValidator:
+    """Return a validator that applies `parse` to each text of a list."""
+    return BeforeValidator(lambda value: tuple(parse(item) if isinstance(item, str) else item for item in value))
 
 
 def _matching(pattern: re.Pattern[str], requirement: str, *, allow_empty: bool = True) -> BeforeValidator:
@@ -131,9 +134,8 @@ def parse_count(text: str) -> int:
 
 def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> BeforeValidator:
     """Parse one of an enum's values or an alias, ignoring case."""
-    names = {member.value: member for member in members} | {
-        alias: members(name) for alias, name in (aliases or {}).items()
-    }
+    names = {member.value: member for member in members}
+    names |= {alias: members(name) for alias, name in (aliases or {}).items()}
 
     def parse(value: Any) -> Any:
         if isinstance(value, Enum) or not isinstance(value, str):
@@ -159,7 +161,7 @@ def duration(minimum: DurationNs = 0) -> BeforeValidator:
 
 
 def size(minimum: int) -> BeforeValidator:
-    """Parse a size of at least `least` bytes."""
+    """Parse a size of at least `minimum` bytes."""
 
     def parse(value: Any) -> Any:
         amount = parse_size(value) if isinstance(value, str) else value
@@ -193,12 +195,10 @@ def parse_peer(value: str, default_port: int) -> HostPort:
 def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
     """Parse the addresses of other nodes, and with `providers` also discovery specifications (`provider=aws …`)."""
 
-    def parse(item: Any) -> Any:
-        if not isinstance(item, str):
-            return item
+    def parse(item: str) -> object:
         return parse_line(item) if providers and is_provider_line(item) else parse_peer(item, default_port)
 
-    return BeforeValidator(lambda value: tuple(map(parse, value)))
+    return _from_each_text(parse)
 
 
 def optional_peer(default_port: int) -> BeforeValidator:
@@ -219,7 +219,8 @@ quantiles = BeforeValidator(
 """Parse quantiles; sorts them and drops duplicates."""
 
 
-def _header(text: str) -> tuple[str, str]:
+@_from_each_text
+def headers(text: str) -> tuple[str, str]:
     """Return the name and the value. Raises ValueError, which shows neither, because the value may be a secret."""
     header, colon, value = text.partition(":")
     if not colon or not _HEADER_NAME_PATTERN.fullmatch(header.strip()):
@@ -227,34 +228,23 @@ def _header(text: str) -> tuple[str, str]:
     return header.strip(), value.strip()
 
 
-headers = BeforeValidator(lambda value: tuple(_header(item) if isinstance(item, str) else item for item in value))
-
-
-def _template(value: str) -> str:
+@AfterValidator
+def template(value: str) -> str:
     parse_go_template(value)
     return value
 
 
-template = AfterValidator(_template)
-"""Check a template of a report."""
-
-
-def _statsd_tags(value: Any) -> Any:
+@BeforeValidator
+def statsd_tags(value: Any) -> Any:
     for tag in value:
         if not _STATSD_TAG_PATTERN.fullmatch(str(tag)):
             raise ValueError(f'"{tag}" must be a name or NAME:VALUE, such as role:web, without blanks, | or #')
     return tuple(map(str, value))
 
 
-statsd_tags = BeforeValidator(_statsd_tags)
-
-
 name = _matching(_NAME_PATTERN, "1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores", allow_empty=False)
-keyspace = _matching(
-    _KEYSPACE_PATTERN,
-    "parts of letters (A-Z, a-z), digits, dots, dashes or underscores, separated by single slashes",
-    allow_empty=False,
-)
+_KEYSPACE_RULE = "parts of letters (A-Z, a-z), digits, dots, dashes or underscores, separated by single slashes"
+keyspace = _matching(_KEYSPACE_PATTERN, _KEYSPACE_RULE, allow_empty=False)
 
 
 def _path(value: str) -> Path:
@@ -267,14 +257,12 @@ path = _from_text(_path)
 OptionalPath: TypeAlias = Annotated[Path | None, _from_text(_path, optional=True)]
 
 
-def _activity_log(value: Any) -> Any:
-    if not isinstance(value, str) or value in ("", SYSLOG):
+@_from_text
+def activity_log(value: str) -> str:
+    """Parse the path of a file, `syslog`, or the address of a syslog daemon."""
+    if value in ("", SYSLOG):
         return value
     return validate_syslog_address(value) if "://" in value else str(expand_path(value))
-
-
-activity_log = BeforeValidator(_activity_log)
-"""Parse the path of a file, `syslog`, or the address of a syslog daemon."""
 
 
 def expand_path(text: str) -> Path:
@@ -285,10 +273,10 @@ def expand_path(text: str) -> Path:
         raise ValueError(f'"{text}": there is no such home directory: write the full path') from None
 
 
-def _history(value: Any) -> Any:
-    """Return the history's address with its path expanded. Raises ValueError, which shows only the scheme, because the
-    rest may hold a password."""
-    if not isinstance(value, str) or value == "store":
+@_from_text
+def history(value: str) -> str:
+    """Return the history's address with its path expanded. Errors show only the scheme, to hide any password."""
+    if value == "store":
         return value
     scheme, _, rest = value.partition(":")
     if scheme in HISTORY_EXTRAS:
@@ -296,28 +284,20 @@ def _history(value: Any) -> Any:
             raise ValueError(f"the database's name is missing: write {scheme}://USER:PASSWORD@HOST/DATABASE")
         return value
     if scheme != "sqlite":
-        raise ValueError(
-            f'"{scheme}" is not a supported history: use sqlite:PATH, postgresql://…, mysql://…, mongodb://… or store'
-        )
+        supported = "sqlite:PATH, postgresql://…, mysql://…, mongodb://… or store"
+        raise ValueError(f'"{scheme}" is not a supported history: use {supported}')
     if not rest:
         raise ValueError(f'"{value}": the path is missing: write sqlite:PATH')
     return f"sqlite:{expand_path(rest)}"
 
 
-history = BeforeValidator(_history)
-
-
-def _origins(value: Any) -> Any:
-    origins = tuple(str(item).lower().rstrip("/") for item in value)
-    for origin in origins:
-        if origin != "*" and not _ORIGIN_PATTERN.fullmatch(origin):
-            raise ValueError(
-                f'"{origin}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site'
-            )
-    return origins
-
-
-origins = BeforeValidator(_origins)
+@BeforeValidator
+def origins(value: Any) -> Any:
+    sites = tuple(str(item).lower().rstrip("/") for item in value)
+    for site in sites:
+        if site != "*" and not _ORIGIN_PATTERN.fullmatch(site):
+            raise ValueError(f'"{site}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site')
+    return sites
 
 
 def _web_address(value: Any) -> Any:
@@ -328,30 +308,25 @@ def _web_address(value: Any) -> Any:
 
 web_address = BeforeValidator(_web_address)
 """Parse the address of a web site, which may have a path; an empty text means none."""
-
-
 web_addresses = BeforeValidator(lambda value: tuple(_web_address(item) for item in value if item))
-
-
 issuer = _matching(_WEB_ADDRESS_PATTERN, "the provider's URL, such as https://login.example.com/realms/main")
 """Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
 header_name = _matching(_HEADER_NAME_PATTERN, "the name of a header, such as Remote-User")
 helo = _matching(_HELO_PATTERN, "the name of a host, such as cron1.example.com")
 
 
-def _network(text: str) -> IPv4Network | IPv6Network:
+@_from_each_text
+def networks(text: str) -> IPv4Network | IPv6Network:
     try:
         return ip_network(text, strict=False)
     except ValueError:
         raise ValueError(f'"{text}" must be an IP address or a network, such as 10.0.0.5 or 10.0.0.0/24') from None
 
 
-networks = BeforeValidator(lambda value: tuple(_network(item) if isinstance(item, str) else item for item in value))
-
-
-def _secret_url(value: Any) -> Any:
+@_from_text
+def secret_url(value: str) -> str:
     """Check a URL. The ValueError does not show it, because it may contain a token."""
-    if not isinstance(value, str) or not value:
+    if not value:
         return value
     try:
         parts = urlsplit(value)
@@ -363,12 +338,8 @@ def _secret_url(value: Any) -> Any:
     return value
 
 
-secret_url = BeforeValidator(_secret_url)
-
-
 def parse_key(value: str) -> bytes:
-    """Return the cluster's key from its base64; an empty text gives an empty key. Raises ValueError, which never holds
-    the key."""
+    """Decode the cluster's key, which may be empty, from base64. Raises ValueError, which never holds the key."""
     try:
         key = base64.b64decode(value, validate=True)
     except (binascii.Error, ValueError):
@@ -402,13 +373,9 @@ def allow_list(check: Callable[[str], object]) -> BeforeValidator:
 
 
 def check_executor(text: str) -> None:
-    """Raise ValueError for a misspelt executor. Any other name may belong to a package, also to one that is installed
-    later."""
-    if (
-        text not in BUILT_IN_EXECUTORS
-        and text not in offered(EXECUTORS)
-        and (hint := did_you_mean(text, BUILT_IN_EXECUTORS))
-    ):
+    """Raise ValueError for a misspelt executor. Any other name may belong to a package that is installed later."""
+    is_known = text in BUILT_IN_EXECUTORS or text in offered(EXECUTORS)
+    if not is_known and (hint := did_you_mean(text, BUILT_IN_EXECUTORS)):
         raise ValueError(f'there is no executor "{text}"{hint}')
 
 
@@ -418,19 +385,17 @@ def check_user(text: str) -> None:
         raise ValueError(f'"{text}" names a group: write only the user, who may have their own groups')
 
 
-def _tags(value: Any) -> Any:
+@BeforeValidator
+def tags(value: Any) -> Any:
     if isinstance(value, dict):
         return value
     items: Iterable[str] = value
-    tags: dict[str, str] = {}
+    parsed: dict[str, str] = {}
     for item in items:
         tag, equals, text = item.partition("=")
         if not equals or not tag:
             raise ValueError(f'"{item}" must be NAME=VALUE, such as role=web')
-        if tag in tags:
+        if tag in parsed:
             raise ValueError(f'tag "{tag}" is given twice: keep one of them')
-        tags[tag] = text
-    return tags
-
-
-tags = BeforeValidator(_tags)
+        parsed[tag] = text
+    return parsed

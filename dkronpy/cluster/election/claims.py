@@ -16,7 +16,7 @@ from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Epoch
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import EMPTY_STORE_MESSAGE, Mirror, Versioned
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError, split_into_commits
+from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreError, split_into_commits
 
 log = logging.getLogger(__name__)
 
@@ -36,8 +36,7 @@ RENEWAL_INTERVAL_SECONDS: Final = 1.0
 LEASE_FRESH_SECONDS: Final = 3.0
 """A leader only lets runs start for this long after it has sent a successful renewal, well before the lease expires."""
 MAX_LEASE_FRESH_SECONDS: Final = 6.0
-"""The limit on a slow store. With a node's permission to start runs added, it must stay below the least
-`lost-after`."""
+"""The limit on a slow store. Together with a node's start lease, it must stay below the least `lost-after`."""
 MAX_CLAIM_JITTER_SECONDS: Final = 1.0
 """Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
 STEP_DOWN_AFTER_SECONDS: Final = LEASE_TIMEOUT_SECONDS + MAX_CLAIM_JITTER_SECONDS
@@ -60,8 +59,7 @@ class ClaimPolicy:
         self._expiry_seconds = 0.0
         self._lease_changed_at = 0.0
         self._watch_event_at = 0.0
-        """When the watch last showed a change of the lease or the epoch. `_lease_changed_at` also counts direct
-        reads."""
+        """When the watch last showed a change of the lease or the epoch. `_lease_changed_at` also counts reads."""
         self._waiting_since = 0.0
         self._renewal: tuple[int, float] | None = None
         """The epoch and the time of the newest renewal."""
@@ -74,10 +72,8 @@ class ClaimPolicy:
     @property
     def slowdown_factor(self) -> float:
         """How many times longer than on a quick store the lease lasts now."""
-        return min(
-            max((max(self._renewal_gaps) - _RENEWAL_JITTER_SECONDS) / RENEWAL_INTERVAL_SECONDS, 1.0),
-            _MAX_SLOWDOWN_FACTOR,
-        )
+        factor = (max(self._renewal_gaps) - _RENEWAL_JITTER_SECONDS) / RENEWAL_INTERVAL_SECONDS
+        return min(max(factor, 1.0), _MAX_SLOWDOWN_FACTOR)
 
     @property
     def watch_is_behind(self) -> bool:
@@ -85,7 +81,6 @@ class ClaimPolicy:
         return self._lease_changed_at > self._watch_event_at
 
     def record_renewal(self, now: float, epoch: int) -> None:
-        """Note that the leader of `epoch` has renewed its lease."""
         if self._renewal is not None and self._renewal[0] == epoch:
             self._renewal_gaps.append(now - self._renewal[1])
         self._renewal = epoch, now
@@ -104,9 +99,8 @@ class ClaimPolicy:
     def restart_expiry_timer(self, now: float) -> None:
         """Let a whole lease pass from now on before the lease counts as expired."""
         self._waiting_since = now
-        self._expiry_seconds = (
-            LEASE_TIMEOUT_SECONDS * self.slowdown_factor + self._rng.random() * MAX_CLAIM_JITTER_SECONDS
-        )
+        jitter = self._rng.random() * MAX_CLAIM_JITTER_SECONDS
+        self._expiry_seconds = LEASE_TIMEOUT_SECONDS * self.slowdown_factor + jitter
 
     def is_lease_fresh(self, now: float) -> bool:
         return now - self._lease_changed_at <= LEASE_FRESH_SECONDS * self.slowdown_factor
@@ -130,14 +124,11 @@ class ClaimPolicy:
 
     def had_recent_contact(self, now: float) -> bool:
         """Return whether this server had steady contact with the leader until a moment ago."""
-        return (
-            now - self._last_heard <= _CONTACT_LOST_AFTER_SECONDS
-            and self._last_heard - self._first_heard >= _MIN_CONTACT_SECONDS
-        )
+        was_steady = self._last_heard - self._first_heard >= _MIN_CONTACT_SECONDS
+        return was_steady and now - self._last_heard <= _CONTACT_LOST_AFTER_SECONDS
 
     def record_release(self) -> None:
-        """Note that the leader has given up the lead. The first server to see it may claim, the others a little
-        later."""
+        """Note that the leader has released its lease, which lets this server claim at once."""
         self._lease_changed_at = self._watch_event_at = self._waiting_since = -math.inf
         self._expiry_seconds = 0.0
 
@@ -155,9 +146,8 @@ class ClaimPolicy:
         self.restart_expiry_timer(now)
 
     def permit_again(self) -> None:
-        """Let the same election permit another claim, because the last claim may have failed or another leader is gone.
-        Servers that were not elected wait a whole lease, so that not all of them claim at once when the store
-        returns."""
+        """Let the same election permit another claim, because the last one may have failed or another leader is gone.
+        Servers that were not elected wait a whole lease, so that they don't all claim when the store returns."""
         self._claimed_election = None
 
 
@@ -166,8 +156,7 @@ class LeadershipLostError(Exception):
 
 
 class OutdatedEpochError(LeadershipLostError):
-    """A node has `seen` a higher epoch than this leader's. Another server leads, or the store was restored to an older
-    state."""
+    """A node has `seen` a higher epoch than this leader's: another server leads, or the store was rolled back."""
 
     def __init__(self, node: str, seen: int) -> None:
         super().__init__(f"{node} has seen epoch {seen}")
@@ -199,12 +188,10 @@ async def claim_leadership(
 async def raise_epoch_above(
     store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], TimeNs]
 ) -> Versioned[Epoch]:
-    """Keep the lead with an epoch above the one that a node has `seen`. Raises StoreConflictError if another server
-    leads."""
+    """Keep the lead with an epoch above what a node has `seen`. Raises StoreConflictError if another server leads."""
     epoch = Epoch(max(stored.value.epoch, seen) + 1, stored.value.node, now())
-    return Versioned(
-        epoch, await store.commit([Guard(keys.epoch(), stored.revision)], [Put(keys.epoch(), encode(epoch))])
-    )
+    revision = await store.commit([Guard(keys.epoch(), stored.revision)], [Put(keys.epoch(), encode(epoch))])
+    return Versioned(epoch, revision)
 
 
 # ---- After the store was restored to an older state: writing back the current runs that it lacks.
@@ -217,22 +204,16 @@ async def write_back_runs(store: Store, keys: Keys, mirror: Mirror, epoch: Versi
     """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
     the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
     rollback = mirror.rollback
-    cursor = mirror.cursor
     if rollback is None:
         return
-    if (0 if cursor is None else cursor.value.commit) == rollback.stored_commit:
-        operations: list[Operation] = [Delete(key) for key in rollback.finished]
-        operations += [
-            Put(key, encode(record)) for key, record in rollback.current.items() if keys.split(key)[1] in mirror.jobs
-        ]
+    if (0 if mirror.cursor is None else mirror.cursor.value.commit) == rollback.stored_commit:
+        deletes = [Delete(key) for key in rollback.finished]
+        puts = [Put(key, encode(run)) for key, run in rollback.current.items() if keys.split(key)[1] in mirror.jobs]
         guards = [Guard(keys.epoch(), epoch.revision)]
-        for batch in split_into_commits(operations):
+        for batch in split_into_commits([*deletes, *puts]):
             await store.commit(guards, batch)
         # The cursor comes last. If this ends halfway, the next leader writes everything again.
         await mirror.wait_for_revision(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
-        log.warning(
-            "the store was restored to an older state: %d current runs were written back, %d finished ones removed",
-            len(operations) - len(rollback.finished),
-            len(rollback.finished),
-        )
+        outcome = f"{len(puts)} current runs were written back, {len(deletes)} finished ones removed"
+        log.warning("the store was restored to an older state: %s", outcome)
     mirror.rollback = None

@@ -19,8 +19,7 @@ from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
 
-# ---- Decides whether this server's clock is good enough to lead, from the measured offsets of the other servers'
-# clocks.
+# ---- Decides from the measured offsets of the other servers' clocks whether this clock is good enough to lead.
 #
 # The reference is the median of all servers' clocks, this one included. Some server always has the median, so at least
 # one may lead, and one wrong clock among three does not move it.
@@ -43,8 +42,7 @@ class ClockJumpDetector:
         self._wall_offset = wall_offset
 
     def check(self, wall_offset: DurationNs) -> DurationNs:
-        """Return how far the wall clock has jumped since the last check, or 0 for a small jump. The argument is the
-        current `wall_clock_offset`."""
+        """Given the current `wall_clock_offset`, return the jump since the last check, or 0 for a small one."""
         jump = wall_offset - self._wall_offset
         self._wall_offset = wall_offset
         return jump if abs(jump) > MAX_CLOCK_SKEW_NS else 0
@@ -103,14 +101,12 @@ class PeerClocks:
         for at, earlier_wall_offset, offset in self._offsets.values():
             if now - at <= MEASUREMENT_TTL_SECONDS:
                 jump = wall_offset - earlier_wall_offset
-                valid.append(
-                    ClockOffset(offset.ahead - jump, offset.error) if abs(jump) > MAX_CLOCK_SKEW_NS else offset
-                )
+                was_set = abs(jump) > MAX_CLOCK_SKEW_NS
+                valid.append(ClockOffset(offset.ahead - jump, offset.error) if was_set else offset)
         return valid
 
 
-# ---- Compares the servers' clocks every few seconds. The RPC handshake carries the time, authenticated with
-# the cluster's key.
+# ---- Compares the servers' clocks every few seconds. The RPC handshake carries the time, and authenticates it.
 
 PATH = "/lanes/clock"
 _ENDPOINT = RpcEndpoint(PATH, request_type=int, response_type=int, max_frame_bytes=4096)
@@ -167,12 +163,9 @@ async def measure_clock_offset(
     dialer: Dialer, name: str, keys: KeyProvider, member: Member, timeout_seconds: float = COMPARISON_TIMEOUT_SECONDS
 ) -> ClockOffset | None:
     """Return how far a member's clock is ahead of this node's, or None if the member does not answer."""
-    address = member.tags["rpc_addr"]
+    connection = _ENDPOINT.connect(dialer, name, keys, member.tags["rpc_addr"], member.name)
     try:
-        async with (
-            asyncio.timeout(timeout_seconds),
-            _ENDPOINT.connect(dialer, name, keys, address, member.name) as channel,
-        ):
+        async with asyncio.timeout(timeout_seconds), connection as channel:
             return channel.offset
     except (ChannelError, ClientError, OSError) as error:
         log.debug("can't compare clocks: %s", error, extra={"peer": member.name})

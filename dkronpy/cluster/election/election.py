@@ -59,8 +59,7 @@ class Bootstrap:
         return self.fault
 
 
-# ---- The connections between servers for elections. Each server opens one to every other and sends its messages over
-# it.
+# ---- The connections for elections. Each server opens one to every other server, and only sends over it.
 
 PATH = "/lanes/election"
 HEARTBEAT_SECONDS = 4.0
@@ -75,8 +74,7 @@ _ENDPOINT = RpcEndpoint(PATH, RaftMessage, RaftMessage, max_frame_bytes=1 << 16,
 
 
 class ElectionConnections:
-    """This server's connections to the others. `changed` is called with a peer's name, and whether messages reach
-    it."""
+    """This server's connections to the others. `changed` gets a peer's name, and whether messages reach the peer."""
 
     def __init__(self, dialer: Dialer, name: str, keys: KeyProvider, changed: Callable[[str, bool], None]) -> None:
         self._dialer = dialer
@@ -94,7 +92,6 @@ class ElectionConnections:
             channel.send(message)
 
     def connected_peers(self) -> list[str]:
-        """Return the peers that messages reach."""
         return list(self._channels)
 
     def set_peers(self, group: asyncio.TaskGroup, addresses: dict[str, str]) -> None:
@@ -106,10 +103,9 @@ class ElectionConnections:
             self._tasks[peer, address] = start_critical_task(group, connection, f"the election connection to {peer}")
 
     async def _connect(self, peer: str, address: str) -> None:
+        connection = _ENDPOINT.connect(self._dialer, self._name, self._keys, address, peer, CONNECT_TIMEOUT_SECONDS)
         try:
-            async with _ENDPOINT.connect(
-                self._dialer, self._name, self._keys, address, peer, CONNECT_TIMEOUT_SECONDS
-            ) as channel:
+            async with connection as channel:
                 await self._run_channel(peer, channel)
         except (ChannelError, ClientError, OSError) as error:
             log.debug("no election connection: %s", error, extra={"peer": peer})
@@ -200,7 +196,6 @@ class Election:
             self.raft.tick()
 
     def disconnect(self, group: asyncio.TaskGroup) -> None:
-        """Close the connections to the other servers."""
         self._connections.set_peers(group, {})
 
     def _elect_among(self, others: Collection[str]) -> None:

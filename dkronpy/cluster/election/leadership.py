@@ -18,33 +18,16 @@ from collections.abc import Callable, Sequence
 from itertools import count
 from typing import Protocol
 
-from dkronpy.cluster.election.claims import (
-    LEASE_FRESH_SECONDS,
-    MAX_LEASE_FRESH_SECONDS,
-    RENEWAL_INTERVAL_SECONDS,
-    STEP_DOWN_AFTER_SECONDS,
-    ClaimPolicy,
-    LeadershipLostError,
-    OutdatedEpochError,
-    claim_leadership,
-    raise_epoch_above,
-    write_back_runs,
-)
+from dkronpy.cluster.election import claims
+from dkronpy.cluster.election.claims import LEASE_FRESH_SECONDS, ClaimPolicy, LeadershipLostError, OutdatedEpochError
 from dkronpy.cluster.election.election import Election
 from dkronpy.cluster.election.raft import TICK_INTERVAL_SECONDS, Raft
 from dkronpy.core.model.records import Epoch, Lease
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
-from dkronpy.storage.store.contract import (
-    Guard,
-    LeaseRenewal,
-    OutcomeUnknownError,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreError,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Guard, Put, Store, StoreConflictError, StoreError
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import TaskEndedError, flatten_exceptions, start_critical_task
 
@@ -98,7 +81,7 @@ class Leadership:
             self._shared.set()
         self._why_ineligible = why_ineligible
         self._create_term = create_term
-        self._claims = claims
+        self._policy = claims
         self._stopping = asyncio.Event()
         self._may_claim = asyncio.Event()
         """Set when this server should claim the lead, or is asked to stop."""
@@ -125,14 +108,15 @@ class Leadership:
     @property
     def holds_lease(self) -> bool:
         """Whether this server leads and has renewed its lease recently. This expires even if the process was frozen."""
-        fresh = min(LEASE_FRESH_SECONDS * self._claims.slowdown_factor, MAX_LEASE_FRESH_SECONDS)
+        fresh = min(LEASE_FRESH_SECONDS * self._policy.slowdown_factor, claims.MAX_LEASE_FRESH_SECONDS)
         return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed_at < fresh)
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
         unsubscribe = self._mirror.subscribe(self._on_store_change, self._keys.lease, self._keys.epoch)
-        self._watch_started_at, self._first_revision = time.monotonic(), self._mirror.revision
-        self._claims.restart_expiry_timer(self._watch_started_at)
+        self._watch_started_at = time.monotonic()
+        self._first_revision = self._mirror.revision
+        self._policy.restart_expiry_timer(self._watch_started_at)
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
@@ -153,7 +137,8 @@ class Leadership:
     def share_store(self, election: Election) -> None:
         """Begin to vote, and to renew the lease while leading. Call this before any other server can use the store: so
         far, nobody else can have claimed the lead, which is as good as a renewal."""
-        self._election, self._renewed_at = election, time.monotonic()
+        self._election = election
+        self._renewed_at = time.monotonic()
         self._shared.set()
 
     def stop(self) -> None:
@@ -187,10 +172,9 @@ class Leadership:
         stored = self._mirror.epoch
         if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_own_epoch:
             return None
-        starting = (
-            self._lease is None and now - self._watch_started_at < LEASE_FRESH_SECONDS
-        )  # it can't have seen a renewal yet
-        renews = starting or self._claims.is_lease_fresh(now)  # a new leader's claim counts as its first renewal
+        # A server that has just started can't have seen a renewal yet.
+        starting = self._lease is None and now - self._watch_started_at < LEASE_FRESH_SECONDS
+        renews = starting or self._policy.is_lease_fresh(now)  # a new leader's claim counts as its first renewal
         return stored.value.node if renews else None
 
     def _is_leader_known_gone(self, now: float) -> bool:
@@ -198,13 +182,13 @@ class Leadership:
         raft = None if self._election is None else self._election.raft
         stored = self._mirror.epoch
         was_handed_over = raft is not None and stored is not None and raft.handed_over_by == stored.value.node
-        return was_handed_over or self._claims.had_recent_contact(now)
+        return was_handed_over or self._policy.had_recent_contact(now)
 
     def _healthy_other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
         leader = self._renewing_leader(now)
-        is_handing_over = raft.handed_over_by == leader and self._claims.election_permits_claim(raft.term)
+        is_handing_over = raft.handed_over_by == leader and self._policy.election_permits_claim(raft.term)
         return leader if leader is not None and raft.is_responsive(leader) and not is_handing_over else None
 
     async def _vote(self, group: asyncio.TaskGroup) -> None:
@@ -218,11 +202,11 @@ class Leadership:
             if election.raft is not None:
                 now = time.monotonic()
                 if self._mirror.epoch is None:
-                    self._claims.record_no_leader_yet(now)
+                    self._policy.record_no_leader_yet(now)
                 elif self._healthy_other_leader(election.raft, now) is not None:
-                    self._claims.record_leader_contact(now)
+                    self._policy.record_leader_contact(now)
                 self._transfer_raft_role(election.raft, now)
-                if eligible and not self._claiming and self._claims.is_claim_due(now, self._won_election()):
+                if eligible and not self._claiming and self._policy.is_claim_due(now, self._won_election()):
                     self._may_claim.set()
 
         await run_periodically(tick, TICK_INTERVAL_SECONDS)
@@ -242,20 +226,20 @@ class Leadership:
             return
         self._election.connection_changed(peer, up)
         if not up and self._mirror.epoch is not None and peer == self._mirror.epoch.value.node:
-            self._claims.permit_again()  # if the leader was not the elected server, Raft does not miss it
+            self._policy.permit_again()  # if the leader was not the elected server, Raft does not miss it
 
     def _on_store_change(self, changes: Sequence[RecordChange]) -> None:
         for change in changes:
             if change.kind == self._keys.lease.name:
                 self._lease = change.new
                 if change.new is None:
-                    self._claims.record_watch_event(time.monotonic())
+                    self._policy.record_watch_event(time.monotonic())
                 elif change.new.released:
-                    self._claims.record_release()
+                    self._policy.record_release()
                 else:
-                    self._claims.record_renewal(time.monotonic(), change.new.epoch)
+                    self._policy.record_renewal(time.monotonic(), change.new.epoch)
             else:
-                self._claims.record_watch_event(time.monotonic())
+                self._policy.record_watch_event(time.monotonic())
                 self._note_epoch()
                 self._epoch_changed.set()
 
@@ -265,7 +249,7 @@ class Leadership:
             if self._mirror.epoch.value.epoch < self._last_own_epoch:
                 # This server remembers the runs that the store has lost. The former leader that the store names may
                 # have restarted since, and would start them again.
-                self._claims.permit_again()
+                self._policy.permit_again()
 
     # ---- claim
 
@@ -273,25 +257,22 @@ class Leadership:
         """Claim the lead. Return the epoch, or None if that fails."""
         started_at = time.monotonic()
         won = self._won_election()
-        permitted = self._election is None or self._claims.election_permits_claim(won)
-        if not permitted and not self._claims.is_claim_due(
-            started_at, won
-        ):  # a renewal has arrived since this task was woken
-            return None
-        self._claims.record_claim(started_at, won)
+        permitted = self._election is None or self._policy.election_permits_claim(won)
+        if not permitted and not self._policy.is_claim_due(started_at, won):
+            return None  # A renewal has arrived since this task was woken.
+        self._policy.record_claim(started_at, won)
         try:
             guards = await (self._guards_after_election(started_at) if permitted else self._guards_after_expiry())
             if guards is None:
                 return None
-            epoch = await claim_leadership(
-                self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest_epoch
-            )
+            seen = self._highest_epoch
+            epoch = await claims.claim_leadership(self._store, self._keys, self._name, time.time_ns, guards, seen=seen)
         except StoreConflictError:
             log.info("another server claimed the lead first")
             return None
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
-            self._claims.permit_again()
+            self._policy.permit_again()
             await asyncio.sleep(CLAIM_RETRY_SECONDS)
             return None
         self._renewed_at = started_at
@@ -307,25 +288,24 @@ class Leadership:
             return (Guard(entry.key, entry.revision),)
         guards = await self._guards_after_expiry()
         if guards is None:
-            self._claims.permit_again()
+            self._policy.permit_again()
         return guards
 
     async def _guards_after_expiry(self) -> Sequence[Guard] | None:
         """Return the commit conditions for a claim after the lease has expired: nobody has renewed or claimed since.
-        Return None if there is a renewal that this server has missed, for example while it was suspended. Raises
-        StoreError."""
-        expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
+        Return None if this server has missed a renewal, for example while it was suspended. Raises StoreError."""
+        # The watch may replace the lease and the epoch during the read.
+        expired = self._lease
+        epoch_guard = guard_unchanged(self._keys.epoch(), self._mirror.epoch)
         entry = await self._store.get(self._keys.lease())
         lease = None if entry is None else self._keys.lease.decode(entry.value)
         # The mirror only shows changes, so it has never shown a lease that ended before this server began.
         older = expired is None and entry is not None and entry.revision <= self._first_revision
         if lease != expired and not older:
             self._lease = lease
-            self._claims.record_lease_change(time.monotonic())
+            self._policy.record_lease_change(time.monotonic())
             return None
-        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard_unchanged(
-            self._keys.epoch(), epoch
-        )
+        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), epoch_guard
 
     # ---- lead, step down
 
@@ -365,13 +345,12 @@ class Leadership:
                 while self._mirror.epoch != epoch:
                     self._epoch_changed.clear()
                     await self._epoch_changed.wait()
-            await write_back_runs(self._store, self._keys, self._mirror, epoch)
+            await claims.write_back_runs(self._store, self._keys, self._mirror, epoch)
         except TimeoutError:
-            raise LeadershipLostError(
-                f"the watch of the store has not shown the claim for {CLAIM_VISIBLE_TIMEOUT_SECONDS:.0f} s"
-            ) from None
+            reason = f"the watch of the store has not shown the claim for {CLAIM_VISIBLE_TIMEOUT_SECONDS:.0f} s"
+            raise LeadershipLostError(reason) from None
         except StoreError as error:
-            self._claims.permit_again()
+            self._policy.permit_again()
             raise LeadershipLostError(f"the current runs can't be written back to the store: {error}") from error
 
     async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
@@ -384,41 +363,39 @@ class Leadership:
         guards = [Guard(self._keys.epoch(), epoch.revision)]
         confirmed_at = time.monotonic()
         for number in count(1):
-            record = LeaseRenewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
+            record = contract.LeaseRenewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
             started_at = time.monotonic()
-            slowdown = self._claims.slowdown_factor
+            slowdown = self._policy.slowdown_factor
+            max_silence = claims.STEP_DOWN_AFTER_SECONDS * slowdown
             try:
-                async with asyncio.timeout(max(confirmed_at + STEP_DOWN_AFTER_SECONDS * slowdown - started_at, 0)):
+                async with asyncio.timeout(max(confirmed_at + max_silence - started_at, 0)):
                     await self._store.commit(guards, [record])
             except StoreConflictError:
                 raise LeadershipLostError(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
-                time_limit = slowdown * (
-                    STEP_DOWN_AFTER_SECONDS
-                    if isinstance(error, OutcomeUnknownError | TimeoutError)
-                    else LEASE_FRESH_SECONDS
-                )
+                is_unanswered = isinstance(error, contract.OutcomeUnknownError | TimeoutError)
+                limit = max_silence if is_unanswered else LEASE_FRESH_SECONDS * slowdown
                 # timers may fire early
-                if isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= time_limit:
+                if isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= limit:
                     reason = str(error) or "the store does not answer"
-                    raise LeadershipLostError(
-                        f"the lease could not be renewed for {time_limit:.0f} s: {reason}"
-                    ) from error
-                await asyncio.sleep(RENEWAL_INTERVAL_SECONDS / 5)
+                    raise LeadershipLostError(f"the lease could not be renewed for {limit:.0f} s: {reason}") from error
+                await asyncio.sleep(claims.RENEWAL_INTERVAL_SECONDS / 5)
             else:
-                self._renewed_at, confirmed_at = started_at, time.monotonic()
-                await asyncio.sleep(max(started_at + RENEWAL_INTERVAL_SECONDS - confirmed_at, 0))
+                self._renewed_at = started_at
+                confirmed_at = time.monotonic()
+                await asyncio.sleep(max(started_at + claims.RENEWAL_INTERVAL_SECONDS - confirmed_at, 0))
 
     async def _raise_epoch_above(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
-        self._highest_epoch, self._renewed_at = max(self._highest_epoch, seen), time.monotonic()
+        self._highest_epoch = max(self._highest_epoch, seen)
+        self._renewed_at = time.monotonic()
         try:
-            return await raise_epoch_above(self._store, self._keys, stored, seen, time.time_ns)
+            return await claims.raise_epoch_above(self._store, self._keys, stored, seen, time.time_ns)
         except StoreConflictError:
             log.info("another server leads", extra={"epoch": stored.value.epoch})
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
-            self._claims.permit_again()
+            self._policy.permit_again()
         return None
 
     # ---- hand over

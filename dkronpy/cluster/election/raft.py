@@ -102,8 +102,7 @@ class _Transport(Transport):
 
 
 class Raft:
-    """One server's part in an election among a fixed set of servers. `send` sends a message to a peer, and may lose
-    it."""
+    """One server's part in an election among a fixed set of servers. `send` may lose the messages to a peer."""
 
     def __init__(self, name: str, others: Collection[str], send: Callable[[str, dict[str, Any]], None]) -> None:
         self.name = name
@@ -157,16 +156,13 @@ class Raft:
     @property
     def handed_over_by(self) -> str | None:
         """The server that handed the leadership to this one, or None if it was won by votes."""
-        return (
-            self._last_handover[0] if self._last_handover is not None and self._last_handover[1] == self.term else None
-        )
+        handover = self._last_handover
+        return handover[0] if handover is not None and handover[1] == self.term else None
 
     def is_responsive(self, peer: str) -> bool:
         """Return whether a peer is connected and has sent a message within `MAX_LEADER_SILENCE_SECONDS`."""
-        return (
-            peer in self._connected
-            and self._listening_seconds - self._last_message_at[peer] < MAX_LEADER_SILENCE_SECONDS
-        )
+        cutoff = self._listening_seconds - MAX_LEADER_SILENCE_SECONDS
+        return peer in self._connected and self._last_message_at[peer] > cutoff
 
     def tick(self) -> None:
         """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`."""
@@ -181,10 +177,8 @@ class Raft:
         gap = now - self._last_tick_at
         self._last_tick_at = now
         self._listening_seconds += min(gap, TICK_INTERVAL_SECONDS)
-        if (
-            MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
-            and now - self._grace_started_at > FREEZE_GRACE_INTERVAL_SECONDS
-        ):
+        was_frozen = MIN_FREEZE_SECONDS < gap < MAX_TOLERATED_FREEZE_SECONDS
+        if was_frozen and now - self._grace_started_at > FREEZE_GRACE_INTERVAL_SECONDS:
             self._grace_started_at = now
             self._conf.leaderFallbackTimeout = LEADER_FALLBACK_SECONDS + gap
         in_grace = now - self._grace_started_at < ELECTION_TIMEOUT_SECONDS[0]
@@ -198,13 +192,11 @@ class Raft:
             self._raft.transferLeadership(None if to is None else self._nodes[to])
 
     def on_connect(self, peer: str) -> None:
-        """Note that messages reach this peer from now on."""
         if peer in self._nodes:
             self._connected.add(peer)
             self._transport.connected(self._nodes[peer])
 
     def on_disconnect(self, peer: str) -> None:
-        """Note that the connection to this peer is lost."""
         if peer not in self._nodes:
             return
         self._connected.discard(peer)
@@ -236,9 +228,8 @@ class Raft:
             self._request_votes_now(node, validated)
             self._last_handover = peer, self.term
             return
-        has_live_leader = self.is_elected or (
-            self.leader not in (None, peer) and now - self._leader_heard_at < ELECTION_TIMEOUT_SECONDS[0]
-        )
+        heard_recently = now - self._leader_heard_at < ELECTION_TIMEOUT_SECONDS[0]
+        has_live_leader = self.is_elected or (self.leader not in (None, peer) and heard_recently)
         if kind != "request_vote" or validated["at_once"] or not has_live_leader:
             self._transport.received(node, validated)
 
@@ -261,7 +252,6 @@ class Raft:
                 self._transport.connected(self._nodes[peer])
 
     def close(self) -> None:
-        """Leave the election."""
         self._raft.destroy()
 
 

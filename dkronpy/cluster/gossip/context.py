@@ -5,6 +5,7 @@ They read the time and set timers through a context, and emit effects, which `dr
 from __future__ import annotations
 
 import heapq
+import itertools
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -105,19 +106,9 @@ class LeaveDone(msgspec.Struct, frozen=True):
     """The other members know that this node is leaving, or the time for telling them is up."""
 
 
-Effect: TypeAlias = (
-    SendPacket
-    | StreamPing
-    | StartPushPull
-    | MembersChanged
-    | NameLost
-    | KeyringChanged
-    | EventReceived
-    | QueryAcked
-    | QueryAnswered
-    | QueryClosed
-    | LeaveDone
-)
+NetworkEffect: TypeAlias = SendPacket | StreamPing | StartPushPull
+QueryEffect: TypeAlias = QueryAcked | QueryAnswered | QueryClosed
+Effect: TypeAlias = NetworkEffect | QueryEffect | MembersChanged | NameLost | KeyringChanged | EventReceived | LeaveDone
 
 
 # ---- The time, randomness and effects of the pure state machines.
@@ -143,12 +134,11 @@ class GossipContext:
         self.rng = rng
         self.now = 0
         self._timers: list[Timer] = []
-        self._timer_count = 0
+        self._timer_numbers = itertools.count()
         self._effects: list[Effect] = []
 
     def call_later(self, delay: DurationNs, action: Callable[[], None]) -> Timer:
-        self._timer_count += 1
-        timer = Timer(self.now + delay, self._timer_count, action)
+        timer = Timer(self.now + delay, next(self._timer_numbers), action)
         heapq.heappush(self._timers, timer)
         return timer
 
@@ -170,7 +160,6 @@ class GossipContext:
                 action()
 
     def next_deadline(self) -> TimeNs | None:
-        """Return when the next timer is due."""
         while self._timers and self._timers[0].action is None:
             heapq.heappop(self._timers)
         return self._timers[0].when if self._timers else None

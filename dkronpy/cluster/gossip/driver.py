@@ -8,29 +8,16 @@ import socket
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from functools import partial
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
-from dkronpy.cluster.gossip.codec.framing import (
-    MAX_PACKET_BYTES,
-    GossipKeyring,
-    PushPull,
-    StreamDecoder,
-    StreamMessage,
-    make_packet,
-    make_stream,
-    read_packet,
-)
+from dkronpy.cluster.gossip import context
+from dkronpy.cluster.gossip.codec import framing
+from dkronpy.cluster.gossip.codec.framing import GossipKeyring, PushPull, StreamMessage, make_packet, make_stream
 from dkronpy.cluster.gossip.codec.messages import GossipAck, GossipAddress, GossipPing, StreamRefusal, UserMessage
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.context import (
-    Effect,
-    RejectedError,
-    SendPacket,
-    StartPushPull,
-    StreamPing,
-    UnreachableError,
-)
+from dkronpy.cluster.gossip.context import Effect, RejectedError, UnreachableError
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, address_family, bind_socket
@@ -110,7 +97,6 @@ class GossipDriver:
                 self.close()
 
     def close(self) -> None:
-        """Close the sockets."""
         if self._timer is not None:
             self._timer.cancel()
         if self._transport is not None:
@@ -164,11 +150,11 @@ class GossipDriver:
         assert self._socket is not None
         with suppress(OSError):  # BlockingIOError: there are no more
             while len(self._waiting) < _MAX_QUEUED_DATAGRAMS:
-                self._datagrams.datagram_received(*self._socket.recvfrom(MAX_PACKET_BYTES + 1))
+                self._datagrams.datagram_received(*self._socket.recvfrom(framing.MAX_PACKET_BYTES + 1))
 
     def _receive(self, data: bytes, sender: GossipAddress) -> None:
         try:
-            for message in read_packet(data, self._keyring):
+            for message in framing.read_packet(data, self._keyring):
                 self._serf.handle(message, sender)
         except CodecError as error:
             log.debug("rejected a datagram from %s: %s", sender, error)
@@ -177,11 +163,11 @@ class GossipDriver:
         """Carry out the effects, and set the timer for the state machine's next deadline."""
         for effect in self._serf.take_effects():
             match effect:
-                case SendPacket():
+                case context.SendPacket():
                     self._send(effect)
-                case StreamPing():
+                case context.StreamPing():
                     self._start(self._stream_ping(effect))
-                case StartPushPull():
+                case context.StartPushPull():
                     self._start(self._try_push_pull(effect.to))
                 case _:
                     self._on_effect(effect)
@@ -199,7 +185,7 @@ class GossipDriver:
         self._timer_at = self._timer = None
         self._wake.set()
 
-    def _send(self, effect: SendPacket) -> None:
+    def _send(self, effect: context.SendPacket) -> None:
         assert self._transport is not None
         assert self._socket is not None
         data = make_packet(effect.messages, crc=effect.crc, compress=self._serf.profile.compress, keyring=self._keyring)
@@ -238,7 +224,7 @@ class GossipDriver:
         except UnreachableError as error:
             log.info("push/pull failed: %s", error)
 
-    async def _stream_ping(self, effect: StreamPing) -> None:
+    async def _stream_ping(self, effect: context.StreamPing) -> None:
         try:
             response = await self._request(effect.to, effect.ping, effect.deadline - self._clock())
         except UnreachableError as error:
@@ -310,7 +296,7 @@ class GossipDriver:
 
     async def _read(self, reader: asyncio.StreamReader) -> StreamMessage:
         """Read one message from the stream. Raises CodecError and OSError."""
-        stream = StreamDecoder(self._keyring)
+        stream = framing.StreamDecoder(self._keyring)
         size = 0
         while data := await reader.read(_READ_CHUNK_BYTES):
             size += len(data)
@@ -320,9 +306,7 @@ class GossipDriver:
         raise ConnectionError("it disconnected within a message" if size else "it disconnected without an answer")
 
     async def _write(self, writer: asyncio.StreamWriter, message: StreamMessage) -> None:
-        def make() -> bytes:
-            return make_stream(message, compress=self._serf.profile.compress, keyring=self._keyring)
-
+        make = partial(make_stream, message, compress=self._serf.profile.compress, keyring=self._keyring)
         large = isinstance(message, PushPull) and len(message.nodes) > _LARGE_STATE_NODES
         writer.write(await asyncio.to_thread(make) if large else make())
         await writer.drain()
@@ -338,7 +322,7 @@ class _Datagrams(asyncio.DatagramProtocol):
         self._on_datagram = on_datagram
 
     def datagram_received(self, data: bytes, addr: tuple[str | Any, int]) -> None:
-        if len(data) <= MAX_PACKET_BYTES:
+        if len(data) <= framing.MAX_PACKET_BYTES:
             self._on_datagram(data, GossipAddress(addr[0], addr[1]))
 
     def error_received(self, exc: Exception) -> None:

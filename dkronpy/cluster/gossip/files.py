@@ -35,7 +35,7 @@ class _SavedKeyring(msgspec.Struct, frozen=True):
     configured: str
     """The SHA-256 of the key that was configured when the file was written."""
     removed: list[str] = msgspec.field(default_factory=list[str])
-    """See `Keyring.removed`."""
+    """See `GossipKeyring.removed_digests`."""
 
 
 class GossipFiles:
@@ -64,8 +64,9 @@ class GossipFiles:
     def load_keyring(self, configured: bytes) -> GossipKeyring:
         """Load the keyring. If the configured key has changed since, it becomes the primary key, and the others still
         decrypt. Raises GossipError."""
+        file = self._directory / _KEYRING_FILE_NAME
         try:
-            found = msgspec.json.decode((self._directory / _KEYRING_FILE_NAME).read_bytes(), type=_SavedKeyring)
+            found = msgspec.json.decode(file.read_bytes(), type=_SavedKeyring)
             keys = [base64.b64decode(key, validate=True) for key in found.keys]
             if found.configured != _fingerprint(configured):
                 keys.insert(0, configured)
@@ -73,16 +74,14 @@ class GossipFiles:
                 log.warning(
                     "the configured key was removed from the keyring: configure the key that is in use; if the other "
                     "nodes use the configured one again, delete %s and restart this node",
-                    self._directory / _KEYRING_FILE_NAME,
+                    file,
                 )
             return GossipKeyring(dict.fromkeys(keys), found.removed)
         except FileNotFoundError:
             return GossipKeyring([configured])
         except (OSError, ValueError, msgspec.DecodeError) as error:
-            raise GossipError(
-                f"can't read the keyring {self._directory / _KEYRING_FILE_NAME} ({error}): fix it, or delete it "
-                "to start with the configured key"
-            ) from error
+            fix = "fix it, or delete it to start with the configured key"
+            raise GossipError(f"can't read the keyring {file} ({error}): {fix}") from error
 
     def save_keyring(self, keyring: GossipKeyring, configured: bytes) -> None:
         keys = [base64.b64encode(key).decode() for key in keyring.keys]

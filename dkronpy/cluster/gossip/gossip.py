@@ -12,25 +12,12 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from dkronpy.cluster.gossip import context
 from dkronpy.cluster.gossip.codec.framing import GossipKeyring, MissingKeyError, key_digest
 from dkronpy.cluster.gossip.codec.messages import GossipAddress
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
-from dkronpy.cluster.gossip.context import (
-    Effect,
-    EventReceived,
-    GossipError,
-    KeyringChanged,
-    LeaveDone,
-    MembersChanged,
-    NameLost,
-    NameTakenError,
-    QueryAcked,
-    QueryAnswered,
-    QueryClosed,
-    RejectedError,
-    UnreachableError,
-)
+from dkronpy.cluster.gossip.context import GossipError, NameTakenError, RejectedError, UnreachableError
 from dkronpy.cluster.gossip.driver import GossipDriver, bind, resolve
 from dkronpy.cluster.gossip.files import GossipFiles, SavedMembers
 from dkronpy.cluster.gossip.profile import LAN, GossipProfile
@@ -94,7 +81,7 @@ class KeyReport:
 @dataclass(slots=True)
 class _PendingQuery:
     result: QueryResult
-    enough: Callable[[QueryResult], bool]
+    is_complete: Callable[[QueryResult], bool]
     done: asyncio.Future[QueryResult]
 
 
@@ -149,11 +136,9 @@ class Gossip:
             self._keyring = await asyncio.to_thread(self._files.load_keyring, settings.key)
         try:
             address = (await resolve(*settings.bind))[0]
-            advertise_addresses = await resolve(*settings.advertise)
+            candidates = await resolve(*settings.advertise)
             # Prefer an address of the same IP version as the listening socket.
-            advertise = min(
-                advertise_addresses, key=lambda each: address_family(each.host) != address_family(address.host)
-            )
+            advertise = min(candidates, key=lambda each: address_family(each.host) != address_family(address.host))
             sockets = bind(address)
         except (UnreachableError, OSError) as error:
             raise GossipError(f"gossip can't listen on {settings.bind}: {error}") from error
@@ -174,8 +159,7 @@ class Gossip:
         await self._driver.open(sockets)
 
     async def run(self) -> None:
-        """Take part in the cluster until cancelled. Raises NameTakenError, in an exception group, if another node has
-        the same name."""
+        """Gossip until cancelled. Raises NameTakenError, in an exception group, if another node has the same name."""
         self._name_lost = asyncio.get_running_loop().create_future()
         async with asyncio.TaskGroup() as tasks:
             start_critical_task(tasks, self._driver.run(), "gossip")
@@ -221,8 +205,7 @@ class Gossip:
         return self._serf.members()
 
     def suspected(self) -> set[str]:
-        """Return the names of the members that still count as alive, but may have failed. `on_change` is not called
-        for them."""
+        """Return the members that still count as alive, but may have failed. `on_change` is not called for them."""
         return self._serf.suspected()
 
     def set_tags(self, tags: Mapping[str, str]) -> None:
@@ -313,10 +296,8 @@ class Gossip:
         pending = _PendingQuery(QueryResult(), is_complete, asyncio.get_running_loop().create_future())
 
         def ask() -> None:
-            query_id = self._serf.queries.send(
-                name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout
-            )
-            self._queries[query_id] = pending
+            id = self._serf.queries.send(name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout)
+            self._queries[id] = pending
 
         self._driver.apply(ask)
         return await pending.done
@@ -343,11 +324,8 @@ class Gossip:
 
     async def _run_key_operation(self, operation: InternalQueryName, key: bytes) -> KeyReport:
         report = KeyReport(sum(member.status is MemberStatus.ALIVE for member in self.members()))
-        result = await self.query(
-            operation,
-            encode_serf(KeyRequest(key)),
-            is_complete=lambda result: len(result.answers) >= report.members,
-        )
+        request = encode_serf(KeyRequest(key))
+        result = await self.query(operation, request, is_complete=lambda result: len(result.answers) >= report.members)
         for member, payload in result.answers.items():
             report.answered += 1
             try:
@@ -388,11 +366,8 @@ class Gossip:
             }
             current = SavedMembers(members, self._serf.clocks())
             async with self._saving:
-                if (
-                    self._saves_members
-                    and current != saved
-                    and await self._write(partial(self._files.save_members, current))
-                ):
+                is_due = self._saves_members and current != saved
+                if is_due and await self._write(partial(self._files.save_members, current)):
                     saved = current
             await asyncio.sleep(_SAVE_INTERVAL_SECONDS)
 
@@ -455,40 +430,34 @@ class Gossip:
                 if await self._join(address):
                     return
             await asyncio.sleep(backoff.next_delay())
-            if self._has_peers():
+            if sum(member.is_alive for member in self.members()) > 1:
                 return
-
-    def _has_peers(self) -> bool:
-        return sum(member.is_alive for member in self.members()) > 1
 
     # ---- effects of the state machine
 
-    def _on_effect(self, effect: Effect) -> None:
+    def _on_effect(self, effect: context.Effect) -> None:
         match effect:
-            case MembersChanged():
+            case context.MembersChanged():
                 self._changed.set()
-            case EventReceived():
+            case context.EventReceived():
                 self._on_event(effect.name, effect.payload)
-            case QueryAcked():
+            case context.QueryAcked():
                 self._update_query(effect.id, lambda result: result.acks.append(effect.member))
-            case QueryAnswered():
+            case context.QueryAnswered():
                 self._update_query(effect.id, lambda result: result.answers.update({effect.member: effect.payload}))
-            case QueryClosed():
+            case context.QueryClosed():
                 pending = self._queries.pop(effect.id, None)
                 if pending is not None and not pending.done.done():
                     pending.done.set_result(pending.result)
-            case KeyringChanged():
+            case context.KeyringChanged():
                 self._keys_changed.set()
-            case LeaveDone():
+            case context.LeaveDone():
                 self._left.set()
-            case NameLost():
+            case context.NameLost():
                 if self._name_lost is not None and not self._name_lost.done():
-                    self._name_lost.set_exception(
-                        NameTakenError(
-                            f"the node at {effect.address} is also called {self._settings.name}: "
-                            "names must be unique, so start this one with another --node-name and an empty --data-dir"
-                        )
-                    )
+                    conflict = f"the node at {effect.address} is also called {self._settings.name}"
+                    fix = "names must be unique, so start this one with another --node-name and an empty --data-dir"
+                    self._name_lost.set_exception(NameTakenError(f"{conflict}: {fix}"))
             case _:
                 raise AssertionError(f"the driver should have handled {effect}")
 
@@ -497,5 +466,5 @@ class Gossip:
         if pending is None:
             return
         add(pending.result)
-        if pending.enough(pending.result):
+        if pending.is_complete(pending.result):
             self._driver.apply(lambda: self._serf.queries.close(query_id))

@@ -23,8 +23,7 @@ class GossipProfile(msgspec.Struct, frozen=True, kw_only=True):
     awareness_max: int = 8
     """The limit of the health score. An unhealthy node waits up to this many times longer to suspect another."""
     suspicion_mult: int = 4
-    """A suspected node has suspicion_mult × log10(nodes) × probe_interval to refute, once enough others confirm the
-    suspicion."""
+    """Once enough others confirm a suspicion, a node has suspicion_mult × log10(nodes) × probe_interval to refute."""
     suspicion_max_mult: int = 6
     """With only one accuser, a suspected node has this many times longer. Each confirmation shortens that."""
     gossip_interval: DurationNs = parse_duration("200ms")

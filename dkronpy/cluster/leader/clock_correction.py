@@ -1,14 +1,14 @@
 """Undoes what an earlier leader decided while its clock was ahead. A new leader runs this before it schedules.
 
-`core/planner/timing/clock_correction.py` computes the corrections, and this module writes them. After any commit,
-another leader can continue, whatever its clock says. The cursor, the time up to which scheduling is done, is rewound
-last."""
+`core/planner/timing/clock_correction.py` computes the corrections, and this module writes them. The cursor, the time up
+to which scheduling is done, is rewound last, so another leader can continue after any commit, whatever its clock."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from dkronpy.cluster.election.claims import LeadershipLostError
@@ -27,15 +27,8 @@ from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.history.contract import ExecutionQuery, HistoryError
-from dkronpy.storage.store.contract import (
-    Delete,
-    Guard,
-    Operation,
-    Put,
-    StoreConflictError,
-    StoreError,
-    split_into_commits,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
@@ -76,8 +69,7 @@ class ClockCorrection:
 
     async def _correction_time(self) -> TimeNs | None:
         mirror = self._resources.mirror
-        jobs = self._resources.catalog.jobs
-        edits = await self._retry(lambda: read_unadopted_edits(mirror, jobs))
+        edits = await self._retry(lambda: read_unadopted_edits(mirror, self._resources.catalog.jobs))
         written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
         states = (state.value for state in mirror.states.values())
         return correction.correction_time(self._cursor(), states, written, self._resources.now())
@@ -87,8 +79,7 @@ class ClockCorrection:
         return Cursor(0) if cursor is None else cursor.value
 
     async def _correct(self, now: TimeNs) -> None:
-        """Correct everything after `now`. If an earlier leader has begun the correction, `now` is that leader's
-        time."""
+        """Correct everything after `now`, which is an earlier leader's time if that leader began the correction."""
         mirror = self._resources.mirror
         cursor = self._cursor()
         skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
@@ -114,16 +105,12 @@ class ClockCorrection:
         if errors:
             raise errors[0]
         await self._correct_others(max(now, self._resources.now()))
-        current = mirror.cursor
-        if current is not None:
-            guard = Guard(self._resources.keys.cursor(), current.revision)
+        if mirror.cursor is not None:
+            guard = Guard(self._resources.keys.cursor(), mirror.cursor.revision)
             new = correction.rewind_cursor(cursor, now)
             await self._commit([guard], [Put(self._resources.keys.cursor(), encode(new))])
-        log.warning(
-            "scheduling continues from %s; %d fires that ran too early will not run again",
-            format_rfc3339(now),
-            self._early_fire_count,
-        )
+        outcome = f"{self._early_fire_count} fires that ran too early will not run again"
+        log.warning("scheduling continues from %s; %s", format_rfc3339(now), outcome)
 
     def _is_affected(self, name: str, cursor: Cursor, now: TimeNs) -> bool:
         """Return whether the job may have anything to correct."""
@@ -142,9 +129,8 @@ class ClockCorrection:
 
     async def _correct_job(self, name: str, cursor: Cursor, now: TimeNs) -> None:
         resources = self._resources
-        mirror = self._resources.mirror
-        job = _value(mirror.jobs.get(name))
-        state = _value(mirror.states.get(name))
+        job = _value(resources.mirror.jobs.get(name))
+        state = _value(resources.mirror.states.get(name))
         adopted = job is not None and job.since <= now and state is not None and state.adopted == job.since
         edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.list_edits(name))
         if state is not None:
@@ -152,19 +138,14 @@ class ClockCorrection:
             records = await self._retry(lambda: self._read_history(name, correction.rewind_time(now)))
             definitions = correction.adopted_definitions(state, job, edits)
             # In a thread, because a job that ran every second for days has many fires.
-            corrected = await asyncio.to_thread(
-                correction.correct_job, name, state, definitions, runs, records, cursor, now
-            )
+            correct = partial(correction.correct_job, name, state, definitions, runs, records, cursor, now)
+            corrected = await asyncio.to_thread(correct)
             self._early_fire_count += corrected.early_count
             if corrected.state != state:
                 await self._commit([], [Put(resources.keys.state(name), encode(corrected.state))])
-            changes: list[Operation] = [
-                Delete(resources.keys.run(name, group))
-                if run is None
-                else Put(resources.keys.run(name, group), encode(run.record))
-                for group, run in corrected.runs.items()
-            ]
-            for batch in split_into_commits(changes):
+            run_by_key = {resources.keys.run(name, group): run for group, run in corrected.runs.items()}
+            changes = [Delete(key) if run is None else Put(key, encode(run.record)) for key, run in run_by_key.items()]
+            for batch in contract.split_into_commits(changes):
                 await self._commit([], batch)
             if corrected.records:
                 await self._retry(lambda: resources.history.rewrite(name, corrected.records))
@@ -174,14 +155,10 @@ class ClockCorrection:
     async def _move_edit(self, name: str, old: TimeNs, edit: Edit) -> None:
         """Change the time from which an edit applies."""
         keys = self._resources.keys
-        mirror = self._resources.mirror
         while True:
-            job = mirror.jobs.get(name)
-            state = _value(mirror.states.get(name))
-            operations: list[Operation] = [
-                Delete(keys.edit(name, old)),
-                Put(keys.edit(name, edit.since), encode(edit.storable)),
-            ]
+            job = self._resources.mirror.jobs.get(name)
+            state = _value(self._resources.mirror.states.get(name))
+            operations = [Delete(keys.edit(name, old)), Put(keys.edit(name, edit.since), encode(edit.storable))]
             if job is not None and job.value.since == old and edit.job is not None:
                 operations.append(Put(keys.job(name), encode(edit.job.storable)))
             if state is not None and (changed := correction.with_revision(state, old, edit.since)) != state:
@@ -210,9 +187,8 @@ class ClockCorrection:
             if cursor is None:
                 break
         # Retention merges records of fires that did not run, even across some that ran and are no longer kept.
-        older = await history.query(
-            ExecutionQuery(job=name, states=NOT_RUN_STATES, until=since - 1), limit=MAX_OLDER_RECORDS
-        )
+        not_run = ExecutionQuery(job=name, states=NOT_RUN_STATES, until=since - 1)
+        older = await history.query(not_run, limit=MAX_OLDER_RECORDS)
         return recent + [execution for execution in older.executions if execution.last >= since]
 
     async def _correct_others(self, now: TimeNs) -> None:
@@ -227,27 +203,24 @@ class ClockCorrection:
     async def _commit(self, guards: Sequence[Guard], operations: Iterable[Operation]) -> bool:
         """Commit if the guards hold, and return whether they did. Either way, wait until the mirror, the store's copy
         in memory, is up to date. Raises LeadershipLostError."""
-        resources = self._resources
 
         async def work() -> bool:
             try:
-                revision = await resources.store.commit([self._epoch_guard, *guards], list(operations))
+                revision = await self._resources.store.commit([self._epoch_guard, *guards], list(operations))
             except StoreConflictError as conflict:
                 if conflict.key == self._epoch_guard.key:
                     raise LeadershipLostError("another server has claimed the lead") from None
-                entry = await resources.store.get(conflict.key)
-                await resources.mirror.wait_for_revision(0 if entry is None else entry.revision)
+                entry = await self._resources.store.get(conflict.key)
+                await self._resources.mirror.wait_for_revision(0 if entry is None else entry.revision)
                 return False
-            await resources.mirror.wait_for_revision(revision)
+            await self._resources.mirror.wait_for_revision(revision)
             return True
 
         return await self._retry(work)
 
     async def _retry(self, work: Callable[[], Awaitable[T]]) -> T:
-        backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
-        return await retry(
-            work, (StoreError, HistoryError), "can't correct the early decisions yet", backoff.next_delay
-        )
+        next_delay = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS).next_delay
+        return await retry(work, (StoreError, HistoryError), "can't correct the early decisions yet", next_delay)
 
 
 def _value(record: Versioned[T] | None) -> T | None:

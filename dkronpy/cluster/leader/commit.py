@@ -13,18 +13,8 @@ from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Versioned
-from dkronpy.storage.store.contract import (
-    CommitTooLargeError,
-    Delete,
-    Guard,
-    Operation,
-    OutcomeUnknownError,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreFullError,
-    StoreUnavailableError,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 from dkronpy.util.backoff import Backoff
 
 FIRST_RETRY_SECONDS = 0.05
@@ -45,7 +35,8 @@ class Committer:
         self._store = store
         self._keys = keys
         self._epoch = epoch
-        self._cursor_revision = 0 if cursor is None else cursor.revision
+        self.revision = 0 if cursor is None else cursor.revision
+        """The store's revision after the newest commit, which is also the cursor's."""
         self._observe_duration = observe_duration
         self.error: str | None = None
         """Why the store can't be written at the moment."""
@@ -55,32 +46,27 @@ class Committer:
         """The most records that a step can change. The limit drops when the store moves from SQLite to etcd."""
         return self._store.max_parts - 3  # two guards and the cursor
 
-    @property
-    def revision(self) -> int:
-        """The store's revision after the newest commit."""
-        return self._cursor_revision
-
     async def commit(self, step: Step) -> None:
         """Write the step, waiting while the store is unavailable or full. Raises LeadershipLostError, also if the step
         no longer fits because `max_changes` has dropped."""
         operations = step_to_operations(step, self._keys)
-        guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self._cursor_revision)]
+        guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self.revision)]
         backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         planned_for = self.max_changes
         clock = asyncio.get_running_loop().time
         start = clock()
         while True:
             try:
-                self._cursor_revision = await self._store.commit(guards, operations)
+                self.revision = await self._store.commit(guards, operations)
                 break
-            except StoreConflictError:
+            except contract.StoreConflictError:
                 if await self._was_written(step):
                     break
-            except CommitTooLargeError as error:
+            except contract.CommitTooLargeError as error:
                 if self.max_changes < planned_for:
                     raise LeadershipLostError(f"the store takes only smaller steps now: {error}") from error
                 raise
-            except (StoreUnavailableError, StoreFullError, OutcomeUnknownError) as error:
+            except (contract.StoreUnavailableError, contract.StoreFullError, contract.OutcomeUnknownError) as error:
                 self.error = str(error)
                 await asyncio.sleep(backoff.next_delay())
         self.error = None
@@ -93,13 +79,13 @@ class Committer:
         try:
             epoch = await self._store.get(self._keys.epoch())
             cursor = await self._store.get(self._keys.cursor())
-        except StoreUnavailableError:
+        except contract.StoreUnavailableError:
             return False
         if epoch is None or self._keys.epoch.decode(epoch.value) != self._epoch.value:
             raise LeadershipLostError(f"epoch {self._epoch.value.epoch} has ended")
         if cursor is None or self._keys.cursor.decode(cursor.value).commit != step.cursor.commit:
             raise LeadershipLostError("another server has moved the cursor")
-        self._cursor_revision = cursor.revision
+        self.revision = cursor.revision
         return True
 
 

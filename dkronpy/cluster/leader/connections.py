@@ -47,22 +47,14 @@ class ExecutorSync:
         self._executors = resources.catalog.executors
 
     async def run(self) -> None:
-        """Work until cancelled."""
         while True:
             for _ in range(SYNCS_PER_CLEANUP):
                 await asyncio.sleep(EXECUTOR_SYNC_INTERVAL_SECONDS)
-                await self._write(
-                    {
-                        description.name: description
-                        for description in find_new_descriptions(self._stored, self._executors_by_node, self._members())
-                    }
-                )
+                new = find_new_descriptions(self._stored, self._executors_by_node, self._members())
+                await self._write({description.name: description for description in new})
             used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
-            await self._write(
-                dict.fromkeys(
-                    self._stored.keys() - used - find_available_executors(self._executors_by_node, self._members())
-                )
-            )
+            available = find_available_executors(self._executors_by_node, self._members())
+            await self._write(dict.fromkeys(self._stored.keys() - used - available))
 
     @property
     def _stored(self) -> dict[str, PluginDescription]:
@@ -79,24 +71,17 @@ class ExecutorSync:
 def find_new_descriptions(
     stored: Mapping[str, PluginDescription], executors_by_node: ExecutorsByNode, members: Sequence[Member]
 ) -> Iterator[PluginDescription]:
-    """Yield the descriptions that the store lacks.
-
-    If nodes have different versions of a package, the store keeps the description that it has. So a new option can be
-    used once all nodes know it."""
+    """Yield the descriptions that the store lacks. If nodes have different versions of a package, the store keeps the
+    description that it has. So a new option can be used once all nodes know it."""
     by_name: dict[str, list[PluginDescription]] = {}
     for node in sorted(executors_by_node):
         for description in executors_by_node[node]:
             by_name.setdefault(description.name, []).append(description)
+    unconnected = [member for member in members if member.is_alive and member.name not in executors_by_node]
     for name, versions in by_name.items():
-        if name not in stored or (
-            stored[name] not in versions and not _is_description_pending(name, executors_by_node, members)
-        ):
+        # A node that has not described its executors yet may still have the stored version.
+        if name not in stored or not (stored[name] in versions or any(node.can_run(name) for node in unconnected)):
             yield versions[0]
-
-
-def _is_description_pending(name: str, executors_by_node: ExecutorsByNode, members: Sequence[Member]) -> bool:
-    """Whether a node that has the executor still has to describe it."""
-    return any(member.is_alive and member.name not in executors_by_node and member.can_run(name) for member in members)
 
 
 def find_available_executors(executors_by_node: ExecutorsByNode, members: Sequence[Member]) -> set[str]:
@@ -132,8 +117,7 @@ class RemoteSession:
 
 
 class LocalSession:
-    """A session with the node in this process. Messages go through the event loop, so that neither end ever runs inside
-    the other."""
+    """A session with the node in this process. Messages go through the event loop, so no end runs inside the other."""
 
     def __init__(self, node: Node, attach: Attach, receive: Callable[[NodeSession, ToLeader], None]) -> None:
         """Begin a session. Raises what `Node.attach` raises."""
@@ -183,7 +167,6 @@ class _ConnectAttempts:
             self._logged = reason
 
     async def wait(self) -> None:
-        """Wait until the next attempt."""
         await asyncio.sleep(self._backoff.next_delay())
 
 
@@ -204,13 +187,7 @@ async def keep_session(
     OutdatedEpochError if the node has seen a higher epoch."""
     attempts = _ConnectAttempts(member.name, sessions.epoch)
     refusal = ""
-    endpoint = RpcEndpoint(
-        PATH,
-        ToNode,
-        ToLeader | AttachRejected,
-        max_frame_bytes=MAX_NODE_FRAME_BYTES,
-        heartbeat_seconds=HEARTBEAT_SECONDS,
-    )
+    endpoint = RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, MAX_NODE_FRAME_BYTES, HEARTBEAT_SECONDS)
     while True:
         try:
             address = member.tags["rpc_addr"]
@@ -235,11 +212,9 @@ async def _run_session(
 
     def handle(message: ToLeader | AttachRejected) -> None:
         if isinstance(message, AttachRejected):
-            raise (
-                _ForeignStoreError(message.refusal)
-                if message.refusal
-                else OutdatedEpochError(channel.peer, message.epoch)
-            )
+            if message.refusal:
+                raise _ForeignStoreError(message.refusal)
+            raise OutdatedEpochError(channel.peer, message.epoch)
         sessions.receive(session, clocks.correct_times(channel.peer, message))
 
     try:

@@ -53,11 +53,8 @@ class FailureLog:
             self._timer = None
         if self._unlogged:
             top_jobs = ", ".join(f"{job} ({count})" for job, count in self._unlogged.most_common(MAX_JOBS_IN_SUMMARY))
-            others = (
-                f" and {len(self._unlogged) - MAX_JOBS_IN_SUMMARY} other jobs"
-                if len(self._unlogged) > MAX_JOBS_IN_SUMMARY
-                else ""
-            )
+            unlisted = len(self._unlogged) - MAX_JOBS_IN_SUMMARY
+            others = f" and {unlisted} other jobs" if unlisted > 0 else ""
             log.warning("%d more runs failed, were lost or missed: %s%s", self._unlogged.total(), top_jobs, others)
         self._logged.clear()
         self._unlogged.clear()

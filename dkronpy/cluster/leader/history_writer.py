@@ -15,13 +15,8 @@ from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.planner.results import MAX_ERROR_CHARS, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
-from dkronpy.storage.history.contract import (
-    ExecutionQuery,
-    History,
-    HistoryError,
-    HistoryFullError,
-    HistoryRejectedError,
-)
+from dkronpy.storage.history import contract
+from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError, HistoryFullError
 from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
@@ -85,7 +80,6 @@ class HistoryWriter:
         self._wake.set()
 
     def add_output(self, key: ExecutionKey, offset: int, data: bytes) -> None:
-        """Write part of an execution's output."""
         self._queue.append((None, OutputChunk(*key, offset, data), False))
         self._wake.set()
 
@@ -166,11 +160,10 @@ class HistoryWriter:
             self._feed.notify(execution.key)
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Write executions and output. Anything that the history rejects is left out, so that it can't block the
-        queue."""
+        """Write executions and output. What the history rejects is left out, so that it can't block the queue."""
         try:
             await self._history.write(executions, chunks)
-        except HistoryRejectedError as error:
+        except contract.HistoryRejectedError as error:
             if len(executions) + len(chunks) > 1:
                 for chunk in chunks:
                     await self._write((), [chunk])
@@ -214,7 +207,6 @@ def _tail(report: ExecutionEnded | None) -> OutputChunk | None:
 
 
 def _without_long_fields(execution: Execution) -> Execution:
-    error = "; ".join(
-        filter(None, (execution.error[:MAX_ERROR_CHARS], "the history has no room for its variables and data"))
-    )
+    note = "the history has no room for its variables and data"
+    error = "; ".join(filter(None, (execution.error[:MAX_ERROR_CHARS], note)))
     return msgspec.structs.replace(execution, error=error, env={}, origin=None, return_data="", replaced=())

@@ -46,8 +46,7 @@ MAX_SLEEP_SECONDS = 0.5
 EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two steps that start nothing, while edits keep arriving."""
 MAX_START_PRIORITY_SECONDS = 0.25
-"""How long results may wait while dispatched executions start. Starts need the CPU, and users notice late starts
-first."""
+"""How long results may wait while executions start. Starts need the CPU, and users notice late starts first."""
 MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
 CHECK_INTERVAL_SECONDS = 1.0
@@ -64,22 +63,16 @@ class Leader:
     time zone changes, or fires are suspended or resumed."""
 
     def __init__(
-        self,
-        resources: LeaderResources,
-        epoch: Versioned[Epoch],
-        scheduler: SchedulerState,
-        jump_detector: ClockJumpDetector,
+        self, resources: LeaderResources, epoch: Versioned[Epoch], scheduler: SchedulerState, jumps: ClockJumpDetector
     ) -> None:
         """Nothing may be awaited between loading the scheduler state and this call, or changes are missed.
-        `jump_detector` must be older than the load, so that it notices a clock jump during the load."""
-        mirror = resources.mirror
+        The detector `jumps` must be older than the load, so that it notices a clock jump during the load."""
         history = resources.history
         self._resources = resources
         self._scheduler = scheduler
         self._wake = asyncio.Event()
-        self._committer = Committer(
-            resources.store, resources.keys, epoch, mirror.cursor, resources.metrics.commit_seconds.observe
-        )
+        observe_commit = resources.metrics.commit_seconds.observe
+        self._committer = Committer(resources.store, resources.keys, epoch, resources.mirror.cursor, observe_commit)
         self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._before_output)
         self.sessions = NodeSessions(
             epoch.value,
@@ -92,16 +85,15 @@ class Leader:
             secret=resources.catalog.secrets.read_value,
         )
         scheduler.spools = self.sessions.spools
-        self._statistics = StatisticsWriter(
-            history, resources.metrics.job_renderer.quantiles, scheduler.jobs, scheduler.states, self._on_folded
-        )
+        quantiles = resources.metrics.job_renderer.quantiles
+        self._statistics = StatisticsWriter(history, quantiles, scheduler.jobs, scheduler.states, self._on_folded)
         self._deletions = DeletionQueue(resources, scheduler.inbox, self._statistics, self._wake.set)
         term = TermContext(resources, epoch.value, scheduler, self.sessions.node_requests, self._wake.set)
         self._tasks = [make(term) for make in resources.tasks]
         self._executors = ExecutorSync(resources, self.sessions.executors_by_node)
-        self._gaps = mirror.reload_count
-        self._unsubscribe = mirror.subscribe(self._apply_changes)
-        self._jump_detector = jump_detector
+        self._mirror_reloads = resources.mirror.reload_count
+        self._unsubscribe = resources.mirror.subscribe(self._apply_changes)
+        self._jump_detector = jumps
         self._last_decision_at = asyncio.get_running_loop().time()
         self._stopping = False
         self.clock_set = False
@@ -133,34 +125,25 @@ class Leader:
 
     async def run(self) -> None:
         """Lead until `stop` or until the state has to be reloaded. Raises LeadershipLostError in an exception group."""
-        scheduler = self._scheduler
         resources = self._resources
         # Resume the work that the previous leader has left unfinished.
         for name in resources.mirror.clears:
             self._deletions.clear_history(name)
-        for execution in scheduler.unarchived:
+        for execution in self._scheduler.unarchived:
             self._history.add_result(execution, None)
-        for name in scheduler.finished_ephemeral_jobs():
+        for name in self._scheduler.finished_ephemeral_jobs():
             self._deletions.delete_job(name)
         role = f", {reason}" if (reason := resources.suspension.reason) else ""
         log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self.epoch})
         try:
             async with asyncio.TaskGroup() as group:
-                background_work = (
-                    self._history.run,
-                    self._statistics.run,
-                    self._deletions.run,
-                    *(task.run for task in self._tasks),
-                    self._executors.run,
-                )
-                tasks = [start_critical_task(group, work(), work.__qualname__) for work in background_work]
-                checks = (self._check_nodes, self._check_mirror)
-                tasks += [
-                    start_critical_task(group, run_periodically(check, CHECK_INTERVAL_SECONDS), check.__qualname__)
-                    for check in checks
-                ]
+                workers = (self._history, self._statistics, self._deletions, *self._tasks, self._executors)
+                tasks = [start_critical_task(group, worker.run(), worker.run.__qualname__) for worker in workers]
+                for check in (self._check_nodes, self._check_mirror):
+                    checking = run_periodically(check, CHECK_INTERVAL_SECONDS)
+                    tasks.append(start_critical_task(group, checking, check.__qualname__))
                 resources.metrics.leader_view = LeaderView(
-                    scheduler, self._statistics, resources.now, lambda: self._history.unavailable_seconds
+                    self._scheduler, self._statistics, resources.now, lambda: self._history.unavailable_seconds
                 )
                 await self._await_sessions()
                 await self._lead()
@@ -264,14 +247,13 @@ class Leader:
 
     def _apply_changes(self, changes: Sequence[RecordChange]) -> None:
         """Pass on what users have written to the store."""
-        suspension = self._resources.suspension
-        held = bool(suspension.reason)
+        is_suspended = bool(self._resources.suspension.reason)
         for change in changes:
             if change.kind == "clears" and change.new is not None:
                 self._deletions.clear_history(change.name)
-            elif apply_change(self._scheduler, change, fires_suspended=held):
+            elif apply_change(self._scheduler, change, fires_suspended=is_suspended):
                 self._wake.set()
-        if suspension.on_store_change(self._scheduler, changes):
+        if self._resources.suspension.on_store_change(self._scheduler, changes):
             self._wake.set()
         for task in self._tasks:
             task.on_store_change(changes)
@@ -289,8 +271,7 @@ class Leader:
             await self._sleep(remaining)
 
     def _clock_was_set(self, now: TimeNs) -> bool:
-        """Return whether this server's clock was set, or another server has written edits with a clock that is
-        ahead."""
+        """Return whether this clock was set, or another server has written edits with a clock that is ahead."""
         jump = self._jump_detector.check(wall_clock_offset(now))
         if jump:
             log.warning("the clock was set %s by %.1f s", "forward" if jump > 0 else "back", abs(jump) / 1e9)
@@ -333,10 +314,9 @@ class Leader:
                 self._wake.set()
 
     async def _check_mirror(self) -> None:
-        """Raise LeadershipLostError if the mirror lags or has missed edits. The next leader loads them from the
-        store."""
+        """Raise LeadershipLostError if the mirror lags or has missed edits, which the next leader then loads."""
         await wait_for_mirror(self._resources, self._committer.revision)
-        if self._resources.mirror.reload_count != self._gaps:
+        if self._resources.mirror.reload_count != self._mirror_reloads:
             raise LeadershipLostError(WATCH_GAP_MESSAGE)
 
 
@@ -346,6 +326,5 @@ async def wait_for_mirror(resources: LeaderResources, revision: int) -> None:
         async with asyncio.timeout(MAX_MIRROR_LAG_SECONDS):
             await resources.mirror.wait_for_revision(revision)
     except TimeoutError:
-        raise LeadershipLostError(
-            f"the watch of the store has been behind for {MAX_MIRROR_LAG_SECONDS:.0f} s"
-        ) from None
+        reason = f"the watch of the store has been behind for {MAX_MIRROR_LAG_SECONDS:.0f} s"
+        raise LeadershipLostError(reason) from None

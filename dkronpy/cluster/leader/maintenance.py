@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from dkronpy.cluster.config import Settings
@@ -27,19 +27,17 @@ from dkronpy.util.logs import FirstFailureLogger
 from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
+JobTable = Mapping[str, Versioned[Job]]
 
 # ---- Deletes history that retention no longer keeps.
 
 PRUNE_INTERVAL_SECONDS = 10.0
 PRUNE_BATCH_DELAY_SECONDS = 0.02
 CLOCK_TRUSTED_AFTER_NS = HOUR
-"""After this long without a jump, the clock is trusted for every age limit. A wrong clock could delete history
-forever."""
+"""After this long without a jump, the clock is trusted for every age limit. A wrong clock could wipe the history."""
 
 
-async def prune_history(
-    history: History, settings: Settings, jobs: Mapping[str, Versioned[Job]], is_leader: Callable[[], bool]
-) -> None:
+async def prune_history(history: History, settings: Settings, jobs: JobTable, is_leader: Callable[[], bool]) -> None:
     """Delete expired history while this server leads, until cancelled."""
     retention = default_retention(settings)
     default = retention
@@ -59,10 +57,7 @@ async def prune_history(
                 if not has_more:
                     stable_for = time.monotonic_ns() - stable_since
                     default = without_untrusted_age_limits(retention, stable_for)
-                    overrides = {
-                        name: without_untrusted_age_limits(policy, stable_for)
-                        for name, policy in _job_policies(jobs, retention).items()
-                    }
+                    overrides = _job_policies(jobs, retention, stable_for)
                 has_more = await history.prune(default, overrides=overrides, now=now)
             failures.succeeded()
         except HistoryError as error:
@@ -83,7 +78,7 @@ def default_retention(settings: Settings) -> RetentionPolicy:
     )
 
 
-def output_limit(settings: Settings, jobs: Mapping[str, Versioned[Job]]) -> OutputLimit:
+def output_limit(settings: Settings, jobs: JobTable) -> OutputLimit:
     """Return how much the history keeps of each job's outputs: what the job says, or else the settings."""
 
     def limit(name: str) -> int:
@@ -103,12 +98,12 @@ def without_untrusted_age_limits(policy: RetentionPolicy, stable_for: DurationNs
     return replace(policy, age=trusted(policy.age), failed_age=trusted(policy.failed_age))
 
 
-def _job_policies(jobs: Mapping[str, Versioned[Job]], default: RetentionPolicy) -> dict[str, RetentionPolicy]:
+def _job_policies(jobs: JobTable, default: RetentionPolicy, stable_for: DurationNs) -> dict[str, RetentionPolicy]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
     policies: dict[str, RetentionPolicy] = {}
     for name, job in jobs.items():
         if overrides := retention_overrides(job.value.retention):
-            policies[name] = replace(default, **overrides)
+            policies[name] = without_untrusted_age_limits(replace(default, **overrides), stable_for)
     return policies
 
 
@@ -150,9 +145,8 @@ class AuditArchiver:
                 self._copied.clear()
 
         warning = "can't move acts to the history, trying again"
-        await run_periodically(
-            archive, AUDIT_INTERVAL_SECONDS, wait_first=True, retry_on=(StoreError, HistoryError), warning=warning
-        )
+        errors = (StoreError, HistoryError)
+        await run_periodically(archive, AUDIT_INTERVAL_SECONDS, wait_first=True, retry_on=errors, warning=warning)
 
     async def archive_once(self, now: TimeNs) -> None:
         """Copy and delete events once. `now` is 0 if the clock can't be trusted. Raises StoreError and HistoryError."""
@@ -165,9 +159,8 @@ class AuditArchiver:
             await self._delete_from_store(old + [id for id in ids[len(old) :] if id < cutoff_id])
             return
         await self._copy(self._audit_log)
-        await self._delete_from_store(
-            [id for id in sorted(events)[:-ARCHIVED_EVENTS_IN_STORE] if self._copied.get(id) == events[id].revision]
-        )
+        old = sorted(events)[:-ARCHIVED_EVENTS_IN_STORE]
+        await self._delete_from_store([id for id in old if self._copied.get(id) == events[id].revision])
         if cutoff_id:
             await self._audit_log.prune(cutoff_id)
 
@@ -185,17 +178,13 @@ class AuditArchiver:
         key = self._mirror.keys.audit_event
         # Each event takes two parts of a commit: a guard and a deletion.
         for start in range(0, len(ids), MAX_COMMIT_PARTS // 2):
-            batch = [
-                (id, entry)
-                for id in ids[start : start + MAX_COMMIT_PARTS // 2]
-                if (entry := self._mirror.audit_events.get(id))
-            ]
-            if not batch:
+            events = self._mirror.audit_events
+            batch = ids[start : start + MAX_COMMIT_PARTS // 2]
+            guards = [Guard(key(id), events[id].revision) for id in batch if id in events]
+            if not guards:
                 continue
             try:
-                await self._store.commit(
-                    [Guard(key(id), entry.revision) for id, entry in batch], [Delete(key(id)) for id, _ in batch]
-                )
+                await self._store.commit(guards, [Delete(guard.key) for guard in guards])
             except StoreConflictError:
                 return  # the next round deletes the others
 
@@ -220,11 +209,8 @@ async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None
                 failures.succeeded()
             except HistoryError as error:
                 failures.failed("can't index outputs in the history, trying again: %s", error)
-        await asyncio.sleep(
-            (time.monotonic() - started_at) * (1 / MAX_INDEXING_TIME_FRACTION - 1)
-            if has_more
-            else INDEX_INTERVAL_SECONDS
-        )
+        pause = (time.monotonic() - started_at) * (1 / MAX_INDEXING_TIME_FRACTION - 1)
+        await asyncio.sleep(pause if has_more else INDEX_INTERVAL_SECONDS)
 
 
 # ---- Deletes histories, deleted jobs' records and ephemeral jobs, one after the other, while the leader continues.
@@ -232,17 +218,15 @@ async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None
 DELETE_RETRY_SECONDS = 2.0
 
 
+@dataclass(eq=False, repr=False)
 class DeletionQueue:
-    """Deletes in the background, reports finished deletions to the scheduler's inbox, and then calls `wake`."""
+    """Deletes in the background, reports finished deletions to the scheduler's inbox, and then calls `_wake`."""
 
-    def __init__(
-        self, resources: LeaderResources, inbox: Inbox, statistics: StatisticsWriter, wake: Callable[[], None]
-    ) -> None:
-        self._resources = resources
-        self._inbox = inbox
-        self._statistics = statistics
-        self._wake = wake
-        self._queue: asyncio.Queue[Callable[[], Awaitable[None]]] = asyncio.Queue()
+    _resources: LeaderResources
+    _inbox: Inbox
+    _statistics: StatisticsWriter
+    _wake: Callable[[], None]
+    _queue: asyncio.Queue[Callable[[], Awaitable[None]]] = field(default_factory=asyncio.Queue)
 
     async def run(self) -> None:
         """Carry out deletions until cancelled."""

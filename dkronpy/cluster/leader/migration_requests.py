@@ -10,16 +10,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import (
-    MIGRATION_REQUEST_TIMEOUT_SECONDS,
-    Inventory,
-    MigrationRequestFailed,
-    MigrationRequestPart,
-    MigrationResponsePart,
-    split_into_parts,
-)
+from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.nodes.messages import Inventory, MigrationRequestPart
 
-RESPONSE_TIMEOUT_SECONDS: Final = MIGRATION_REQUEST_TIMEOUT_SECONDS + 5.0
+RESPONSE_TIMEOUT_SECONDS: Final = messages.MIGRATION_REQUEST_TIMEOUT_SECONDS + 5.0
 """This is longer than the node's own timeout, so the node has abandoned the request when the leader does."""
 
 
@@ -50,7 +44,7 @@ class _ConnectedNode:
     """A node with a session, and its outstanding responses by request number."""
 
     send: Callable[[MigrationRequestPart], None]
-    takes_questions: bool
+    accepts_requests: bool
     pending: dict[int, _PendingNodeResponse] = field(default_factory=dict)
 
 
@@ -69,34 +63,32 @@ class PendingNodeRequests:
             for pending in connection.pending.values():
                 pending.resolve(NoResponseError(f"the connection to node {node} ended before it had answered"))
 
-    def receive(self, node: str, message: MigrationResponsePart | MigrationRequestFailed) -> None:
+    def receive(self, node: str, message: messages.MigrationResponsePart | messages.MigrationRequestFailed) -> None:
         """Handle a node's reply, unless nobody waits for it any more."""
         connection = self._nodes.get(node)
         if connection is None or (pending := connection.pending.get(message.number)) is None:
             return
-        if isinstance(message, MigrationResponsePart):
+        if isinstance(message, messages.MigrationResponsePart):
             pending.parts.append(message.data)
             if message.last:
                 pending.resolve(b"".join(pending.parts))
         elif message.refused:
-            pending.resolve(
-                NodeRefusedError(f"node {node} lets no server reach its old scheduler: its {message.reason}")
-            )
+            reason = f"node {node} lets no server reach its old scheduler: its {message.reason}"
+            pending.resolve(NodeRefusedError(reason))
         else:
             pending.resolve(NoResponseError(f"node {node} has no answer: {message.reason}"))
 
     async def request(self, node: str, request: bytes, *, changes: bool) -> bytes:
-        """Send a request and return the response. `changes` is false for a read-only request. Raises
-        NoResponseError."""
+        """Return a node's response. `changes` is false for a read-only request. Raises NoResponseError."""
         connection = self._nodes.get(node)
         if connection is None:
             raise NoResponseError(f"node {node} is not connected to the leader: check that its agent runs")
-        if not connection.takes_questions:
+        if not connection.accepts_requests:
             raise NodeTooOldError(f"the release of node {node} can't reach old schedulers: upgrade it")
         number = next(self._numbers)
         connection.pending[number] = pending = _PendingNodeResponse(asyncio.get_running_loop().create_future())
         try:
-            for data, last in split_into_parts(request):
+            for data, last in messages.split_into_parts(request):
                 connection.send(MigrationRequestPart(number, data, last, changes))
             async with asyncio.timeout(RESPONSE_TIMEOUT_SECONDS):
                 result = await pending.result

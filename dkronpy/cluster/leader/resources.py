@@ -28,8 +28,7 @@ from dkronpy.storage.store.contract import Store
 
 @dataclass(frozen=True)
 class TermContext:
-    """The leader's state for a `TermTask`. At its creation, the scheduler state is up to date with the store's
-    mirror."""
+    """The leader's state for a `TermTask`. At its creation, the scheduler state matches the store's mirror."""
 
     resources: LeaderResources
     epoch: Epoch
@@ -91,9 +90,8 @@ class FireSuspension:
         return False
 
 
-async def no_other_clocks(fresh: bool) -> str | None:
+async def no_other_clocks(_fresh: bool) -> str | None:
     """Return None: a server on its own has no clocks to compare with."""
-    del fresh
     return None
 
 

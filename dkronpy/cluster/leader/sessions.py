@@ -17,28 +17,9 @@ from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.migration_requests import PendingNodeRequests
 from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.messages import (
-    Attach,
-    Dispatch,
-    DispatchBatch,
-    DispatchRejected,
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    Inventory,
-    KillExecution,
-    LeaseGrant,
-    LeaseRequest,
-    MigrationRequestFailed,
-    MigrationResponsePart,
-    OutputPart,
-    OutputStored,
-    ResultsStored,
-    ToLeader,
-    ToNode,
-)
+from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, ExecutionKey, Inventory, ToLeader
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.options import hidden_options
 from dkronpy.core.options.later_options import describe_newer_option, find_newer_option
@@ -50,14 +31,12 @@ from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
 
-# ---- Compares the nodes' clocks with the leader's, logs those that are wrong, and corrects the times that their nodes
-# report.
+# ---- Compares the nodes' clocks with the leader's, and corrects the times that nodes with a wrong clock report.
 
 MAX_CLOCK_SKEW_NS = 2 * SECOND
 CLOCK_CHECK_INTERVAL_SECONDS = 30.0
 SKEWED_CLOCK_INTERVAL_SECONDS = 2.0
-"""A skewed clock is checked more often, because once it has been fixed, correcting the node's times makes them
-wrong."""
+"""A skewed clock is checked more often: once it has been fixed, correcting the node's times makes them wrong."""
 MIN_CLOCK_CHECK_GAP_SECONDS = 0.03
 
 
@@ -104,13 +83,9 @@ class NodeClocks:
             return
         if node not in self._skews:
             where = "ahead of" if offset.ahead > 0 else "behind"
-            log.warning(
-                "a node's clock is %.0f s %s this server's: set it and synchronize it with NTP; until then the times "
-                "of its executions are corrected",
-                abs(offset.ahead) / SECOND,
-                where,
-                extra={"peer": node},
-            )
+            skew = f"{abs(offset.ahead) / SECOND:.0f} s {where}"
+            fix = "set it and synchronize it with NTP; until then the times of its executions are corrected"
+            log.warning("a node's clock is %s this server's: %s", skew, fix, extra={"peer": node})
         self._skews[node] = offset.ahead
 
     def correct_times(self, node: str, message: ToLeader) -> ToLeader:
@@ -121,12 +96,11 @@ class NodeClocks:
         match message:
             case ExecutionEnded():
                 return _shift_result(message, ahead)
-            case ExecutionStarted():
+            case messages.ExecutionStarted():
                 return msgspec.structs.replace(message, at=message.at - ahead)
             case Inventory():
-                return msgspec.structs.replace(
-                    message, executions=tuple(_shift_status(status, ahead) for status in message.executions)
-                )
+                statuses = tuple(_shift_status(status, ahead) for status in message.executions)
+                return msgspec.structs.replace(message, executions=statuses)
             case _:
                 return message
 
@@ -136,7 +110,7 @@ def _shift_result(report: ExecutionEnded, ahead: DurationNs) -> ExecutionEnded:
     return msgspec.structs.replace(report, started=started, finished=report.finished - ahead)
 
 
-def _shift_status(run: ExecutionStatus, ahead: DurationNs) -> ExecutionStatus:
+def _shift_status(run: messages.ExecutionStatus, ahead: DurationNs) -> messages.ExecutionStatus:
     started = None if run.started is None else run.started - ahead
     return msgspec.structs.replace(run, started=started, ended=run.ended and _shift_result(run.ended, ahead))
 
@@ -151,22 +125,19 @@ class NodeSession(Protocol):
     encrypted: bool
     """Whether nobody on the network can read the messages."""
 
-    def send(self, message: ToNode) -> None:
+    def send(self, message: messages.ToNode) -> None:
         """Queue a message for the node. Never blocks. The message is lost if the session has ended."""
         ...
 
-    def close(self) -> None:
-        """End the session."""
-        ...
+    def close(self) -> None: ...
 
 
 S = TypeVar("S", bound=NodeSession)
 
 
 class NodeSessions:
-    """Holds at most one session for each node. `wake` is called when the inbox has something new, and `started` when a
-    node has started an execution. `holds_lease` returns whether nodes may start executions. `secret` decrypts a
-    secret."""
+    """Holds at most one session per node. `wake` is called when the inbox has something new, and `started` when an
+    execution has started. `holds_lease` returns whether nodes may start executions. `secret` decrypts a secret."""
 
     def __init__(
         self,
@@ -177,7 +148,7 @@ class NodeSessions:
         now: Callable[[], TimeNs],
         holds_lease: Callable[[], bool],
         wake: Callable[[], None],
-        started: Callable[[ExecutionStarted], None],
+        started: Callable[[messages.ExecutionStarted], None],
         secret: Callable[[str], str],
     ) -> None:
         self.epoch = epoch.epoch
@@ -230,7 +201,6 @@ class NodeSessions:
             del self.unconfirmed[key]
 
     def close(self) -> None:
-        """End all sessions."""
         for session in self._open.values():
             session.close()
 
@@ -255,11 +225,11 @@ class NodeSessions:
             case ExecutionEnded(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.ended.append(message)
-            case ExecutionStarted(key):
+            case messages.ExecutionStarted(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
                 self._on_started(message)
-            case OutputPart(key, offset, data):
+            case messages.OutputPart(key, offset, data):
                 self._history.add_output(key, offset, data)
                 return
             case Inventory(spool):
@@ -268,14 +238,14 @@ class NodeSessions:
                 self._capabilities[session.node] = msgspec.structs.replace(message, executions=())
                 self._inbox.inventories.append((session.node, message))
                 self.node_requests.on_session_start(session.node, message, session.send)
-            case MigrationResponsePart() | MigrationRequestFailed():
+            case messages.MigrationResponsePart() | messages.MigrationRequestFailed():
                 self.node_requests.receive(session.node, message)
                 return
-            case LeaseRequest(at):
+            case messages.LeaseRequest(at):
                 self._lease_requests[session.node] = at
                 self._grant_lease(session)
                 return
-            case DispatchRejected(key):
+            case messages.DispatchRejected(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.reject(message, self._now())
         if not self.unconfirmed:  # else the leader still waits for executions to start
@@ -286,7 +256,7 @@ class NodeSessions:
     def _grant_lease(self, session: NodeSession) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""
         if session.node in self._lease_requests and self._holds_lease():
-            session.send(LeaseGrant(self._lease_requests.pop(session.node)))
+            session.send(messages.LeaseGrant(self._lease_requests.pop(session.node)))
 
     def send_dispatches(self, dispatches: Sequence[PendingDispatch], planned_for: Mapping[str, NodeSession]) -> None:
         """Send each dispatch to its node, if the node is still in the session that the dispatch was planned for.
@@ -306,22 +276,20 @@ class NodeSessions:
             elif (ready := self._with_secrets(dispatch, session)) is not None:
                 # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
                 self._grant_lease(session)
-                session.send(DispatchBatch(planned.spool, (ready,)))  # a batch might exceed the frame limit
+                session.send(messages.DispatchBatch(planned.spool, (ready,)))  # a batch might exceed the frame limit
                 self.unconfirmed[dispatch.key] = now
 
     def _refuse(self, dispatch: Dispatch, reason: str) -> None:
         """Let the attempt fail without sending its dispatch."""
-        self._inbox.reject(DispatchRejected(dispatch.key, reason), self._now())
+        self._inbox.reject(messages.DispatchRejected(dispatch.key, reason), self._now())
         self._wake()
 
     def _with_secrets(self, dispatch: Dispatch, session: NodeSession) -> Dispatch | None:
         """Add the secrets that the execution needs, and the hidden options, so that the node masks them too. If that is
         impossible, the attempt fails: return None."""
         names = dispatch.secret_names
-        hidden = {
-            f"({name})": dispatch.config[name]
-            for name in hidden_options.hidden_executor_options(dispatch.executor, dispatch.config)
-        }
+        options = hidden_options.hidden_executor_options(dispatch.executor, dispatch.config)
+        hidden = {f"({name})": dispatch.config[name] for name in options}
         if not names:
             return msgspec.structs.replace(dispatch, secrets=hidden) if hidden else dispatch
         try:
@@ -336,7 +304,7 @@ class NodeSessions:
             log.warning("jobs' secrets are sent to %s unencrypted: give every node the same --encrypt", session.node)
         return msgspec.structs.replace(dispatch, secrets=secrets)
 
-    def send_kills(self, kills: Sequence[KillExecution]) -> None:
+    def send_kills(self, kills: Sequence[messages.KillExecution]) -> None:
         for kill in kills:
             if (session := self._open.get(kill.key[3])) is not None:
                 session.send(kill)
@@ -345,10 +313,10 @@ class NodeSessions:
         """Tell the nodes which of their output and results the history holds."""
         for key, offset in stored.output:
             if (session := self._open.get(key[3])) is not None:
-                session.send(OutputStored(key, offset))
+                session.send(messages.OutputStored(key, offset))
         by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:
             by_node.setdefault(key[3], []).append(key)
         for node, keys in by_node.items():
             if (session := self._open.get(node)) is not None:
-                session.send(ResultsStored(tuple(keys)))
+                session.send(messages.ResultsStored(tuple(keys)))

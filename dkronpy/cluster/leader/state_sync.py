@@ -31,13 +31,12 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
     """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
     else. Raises LeadershipLostError."""
     mirror = resources.mirror
-    holder = resources.suspension
     edits = await read_unadopted_edits(mirror, resources.catalog.jobs)
     now = resources.now()
-    gaps = mirror.reload_count
+    reload_count = mirror.reload_count
     concurrent_changes = list[RecordChange]()
     content = take_snapshot(mirror, edits, now)
-    if fires_suspended := bool(holder.reason):
+    if fires_suspended := bool(resources.suspension.reason):
         content = _without_fires(content)
     scheduler = SchedulerState(content, epoch=epoch, rng=resources.rng, now=now, load_incrementally=True)
     unsubscribe = mirror.subscribe(concurrent_changes.extend)
@@ -49,11 +48,11 @@ async def load_scheduler_state(resources: LeaderResources, epoch: int) -> Schedu
                 await asyncio.sleep(0)
     finally:
         unsubscribe()
-    if mirror.reload_count != gaps:
+    if mirror.reload_count != reload_count:
         raise LeadershipLostError(WATCH_GAP_MESSAGE)
-    holder.attach(scheduler, fires_suspended=fires_suspended)
+    resources.suspension.attach(scheduler, fires_suspended=fires_suspended)
     for change in concurrent_changes:
-        apply_change(scheduler, change, fires_suspended=bool(holder.reason))
+        apply_change(scheduler, change, fires_suspended=bool(resources.suspension.reason))
     return scheduler
 
 
@@ -103,7 +102,7 @@ async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[st
     The edits of a job are read once, and later ones come from the mirror's watch. So this ends even if jobs are edited
     all the time. Take the snapshot before anything else is awaited, or newer edits are missing."""
     by_job: dict[str, list[Edit]] = {}
-    gaps = mirror.reload_count
+    reload_count = mirror.reload_count
 
     def changed(changes: Sequence[RecordChange]) -> None:
         for change in changes:
@@ -113,8 +112,8 @@ async def read_unadopted_edits(mirror: Mirror, jobs: JobRecordWriter) -> dict[st
     unsubscribe = mirror.subscribe(changed)
     try:
         while True:
-            if mirror.reload_count != gaps:
-                gaps = mirror.reload_count
+            if mirror.reload_count != reload_count:
+                reload_count = mirror.reload_count
                 by_job.clear()
             missing = _find_jobs_to_read(mirror, by_job)
             if not missing:
@@ -156,6 +155,7 @@ def _append_if_newer(edits: list[Edit], edit: Edit) -> None:
 
 def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs) -> SchedulerSnapshot:
     """Return the mirror's content in the scheduler's form. If no leader has run yet, scheduling begins at `now`."""
+    run_records = [record.value for record in mirror.run_records.values()]
     return SchedulerSnapshot(
         jobs={name: job.value for name, job in mirror.jobs.items()},
         states={name: state.value for name, state in mirror.states.items()},
@@ -172,11 +172,7 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
         node_limits=mirror.node_limits,
-        reports_sent=frozenset(
-            record.value.executions[index].key
-            for record in mirror.run_records.values()
-            for index in record.value.reports_sent
-        ),
+        reports_sent=frozenset(run.executions[index].key for run in run_records for index in run.reports_sent),
         group_limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
     )
 
@@ -191,12 +187,10 @@ def _adopted_at(mirror: Mirror, name: str) -> TimeNs:
 
 def _without_fires(snapshot: SchedulerSnapshot) -> SchedulerSnapshot:
     """Return the snapshot with all schedules disabled, and without planned triggers."""
-    return msgspec.structs.replace(
-        snapshot,
-        jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
-        edits={name: [_unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
-        triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.is_planned},
-    )
+    jobs = {name: _unscheduled(job) for name, job in snapshot.jobs.items()}
+    edits = {name: [_unscheduled_edit(edit) for edit in of_job] for name, of_job in snapshot.edits.items()}
+    triggers = {key: trigger for key, trigger in snapshot.triggers.items() if not trigger.is_planned}
+    return msgspec.structs.replace(snapshot, jobs=jobs, edits=edits, triggers=triggers)
 
 
 def _unscheduled_edit(edit: Edit) -> Edit:

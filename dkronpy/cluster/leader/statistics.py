@@ -37,9 +37,9 @@ RETRY_DELAY_SECONDS = 2.0
 
 @dataclass(frozen=True, slots=True)
 class _StoredStatistics:
-    """A summary of a job's statistics in the history. `age` is their version, and `values` has their quantiles."""
+    """A summary of a job's statistics in the history. `values` has their quantiles."""
 
-    age: tuple[int, int]
+    version: tuple[int, int]
     observed: int
     values: QuantileValues
 
@@ -63,15 +63,13 @@ class StatisticsWriter:
         self._in_history: dict[str, _StoredStatistics] = {}
         self._loaded = False
         self._due: dict[str, float] = {}
-        """The deadline, in event loop time, for writing each job whose stored statistics are outdated, earliest
-        first."""
+        """The event loop time by which each job with outdated stored statistics has to be written, earliest first."""
         self._full: dict[str, None] = {}
         """Jobs that have enough observations to be written at once."""
         self._rows: dict[str, JobRow] = {}
         self._wake = asyncio.Event()
         self.write_lock = asyncio.Lock()
-        """The deletion of a job's history takes this lock too, so that a write in progress can't bring statistics
-        back."""
+        """Deleting a job's history takes this lock too, so that a write in progress can't bring statistics back."""
 
     def on_commit(self, states: Mapping[str, JobState | None]) -> None:
         """Take over the job states of a commit. None means that the job was deleted."""
@@ -118,12 +116,11 @@ class StatisticsWriter:
         """Remember to write the job's statistics if the history lacks them."""
         statistics = state.figures
         stored = self._in_history.get(name)
-        is_stored = not statistics.changes if stored is None else stored.age >= statistics.version
+        is_stored = not statistics.changes if stored is None else stored.version >= statistics.version
         if is_stored:
             return
-        clock = asyncio.get_running_loop().time
-        self._due.setdefault(name, clock() + self._history.statistics_delay_seconds)
-        folded_count = stored.observed if stored is not None and stored.age[0] == statistics.origin else 0
+        self._due.setdefault(name, asyncio.get_running_loop().time() + self._history.statistics_delay_seconds)
+        folded_count = stored.observed if stored is not None and stored.version[0] == statistics.origin else 0
         if statistics.observed - folded_count >= OBSERVATIONS_PER_FLUSH and name not in self._full:
             self._full[name] = None
             self._wake.set()
@@ -185,22 +182,11 @@ class StatisticsWriter:
         values: QuantileValues | None = ((), ())
         if statistics.first_recent == 1 or (stored is None and self._loaded):
             values = None
-        elif stored is not None and stored.age[0] == statistics.origin:
+        elif stored is not None and stored.version[0] == statistics.origin:
             values = stored.values
         counts = state.success_count, state.error_count
-        return JobRow(
-            name,
-            *counts,
-            statistics,
-            last_finished_execution(state),
-            values,
-            state.missed_count,
-            dsari_name=self._dsari_name(name),
-        )
-
-    def _dsari_name(self, name: str) -> str:
-        job = self._jobs.get(name)
-        return "" if job is None else job.dsari_name
+        dsari_name = self._jobs[name].dsari_name if name in self._jobs else ""
+        return JobRow(name, *counts, statistics, last_finished_execution(state), values, state.missed_count, dsari_name)
 
     async def _retry(self, work: Callable[[], Awaitable[None]]) -> None:
         await retry(work, HistoryError, "can't keep the figures of jobs in the history", lambda: RETRY_DELAY_SECONDS)
@@ -225,11 +211,8 @@ def _fold_jobs(
         kept = msgspec.structs.replace(statistics, recent=b"")
         counts = state.success_count, state.error_count
         job = jobs[name]
-        folded.append(
-            JobStatistics(
-                name, *counts, kept, last_finished_execution(state), durations, latencies, job.dsari_name, job.shadow
-            )
-        )
+        last = last_finished_execution(state)
+        folded.append(JobStatistics(name, *counts, kept, last, durations, latencies, job.dsari_name, job.shadow))
     return folded
 
 
@@ -239,9 +222,8 @@ def _fold(name: str, digest: bytes, values: Collection[float]) -> bytes:
     try:
         return add_to_digest(digest, list(values))
     except ValueError as error:
-        log.error(
-            "can't read a job's digest in the history, so its quantiles start over: %s", error, extra={"job": name}
-        )
+        fields = {"job": name}
+        log.error("can't read a job's digest in the history, so its quantiles start over: %s", error, extra=fields)
         return add_to_digest(b"", list(values))
 
 

@@ -57,17 +57,14 @@ class LeaderTerm:
 
     async def run(self) -> None:
         """Lead until `stop`. Raises LeadershipLostError, possibly in an exception group."""
-        metrics = self._resources.metrics
-        metrics.started_leading(self._epoch.value.epoch)
+        self._resources.metrics.started_leading(self._epoch.value.epoch)
         try:
             while True:
                 self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
                 if self._stopping:
                     leader.stop()
                 async with asyncio.TaskGroup() as group:
-                    sessions = start_critical_task(
-                        group, self._keep_sessions(leader.sessions), "the sessions with the nodes"
-                    )
+                    sessions = start_critical_task(group, self._keep_sessions(leader.sessions), "the nodes' sessions")
                     await leader.run()
                     sessions.cancel()
                 if self._stopping:
@@ -76,29 +73,27 @@ class LeaderTerm:
                 self.leader = None
                 self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
         finally:
-            metrics.stopped_leading()
+            self._resources.metrics.stopped_leading()
 
     async def _keep_sessions(self, sessions: NodeSessions) -> None:
         """Stay in session with every member that is alive."""
         freeze_and_enable_gc()
-        own_name = self._node.name
+        me = self._node.name
         members = self._resources.members
         tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
             start_critical_task(group, keep_local_session(sessions, self._node), "the session with this node")
-            clocks = self.clocks.run(self._dialer, own_name, self._keys, members)
+            clocks = self.clocks.run(self._dialer, me, self._keys, members)
             start_critical_task(group, clocks, "the comparison of the nodes' clocks")
             while True:
                 self._members_changed.clear()
-                others = [member for member in members() if member.is_alive and member.name != own_name]
+                others = [member for member in members() if member.is_alive and member.name != me]
                 alive_nodes = {(member.name, member.tags["rpc_addr"]): member for member in others}
                 for gone in [key for key in tasks if key not in alive_nodes]:
                     tasks.pop(gone).cancel()
                 for key, member in alive_nodes.items():
                     if key not in tasks:
-                        session = keep_session(
-                            sessions, self.clocks, self._dialer, member, own_name, self._keys, self._store
-                        )
+                        session = keep_session(sessions, self.clocks, self._dialer, member, me, self._keys, self._store)
                         tasks[key] = start_critical_task(group, session, f"the session with {member.name}")
                 await self._members_changed.wait()
 

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from aiohttp import web
@@ -20,22 +21,16 @@ CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 JOBS_PER_PAGE: Final = 500
 
 
+@dataclass(eq=False, repr=False)
 class Exporter:
-    """Serves the jobs' metrics, cached for `cache_time` seconds. Running executions are missing: the history lacks
-    them."""
+    """Serves the jobs' metrics, cached for `cache_time` seconds. The history has none for running executions."""
 
-    def __init__(
-        self,
-        history: History,
-        text: JobMetricsRenderer,
-        *,
-        cache_time: float,
-        clock: Callable[[], float] = time.monotonic,
-    ) -> None:
-        self._history = history
-        self._text = text
-        self._cache_time = cache_time
-        self._clock = clock
+    history: History
+    renderer: JobMetricsRenderer
+    cache_time: float
+    clock: Callable[[], float] = time.monotonic
+
+    def __post_init__(self) -> None:
         self._read_at: float | None = None
         self._read_seconds = 0.0
         self._rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
@@ -44,12 +39,11 @@ class Exporter:
     async def exposition(self) -> bytes:
         """Return the metrics as text. Raises HistoryError."""
         async with self._lock:
-            if self._read_at is None or self._clock() - self._read_at >= self._cache_time:
+            if self._read_at is None or self.clock() - self._read_at >= self.cache_time:
                 await self._read()
             return await asyncio.to_thread(self._render)
 
     def invalidate_cache(self) -> None:
-        """Read the history again at the next request."""
         self._read_at = None
 
     def app(self, path: str) -> web.Application:
@@ -68,17 +62,17 @@ class Exporter:
         return app
 
     async def _read(self) -> None:
-        started_at = self._clock()
+        started_at = self.clock()
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         after = ""
         while True:
-            page = await self._history.list_statistics(after=after, limit=JOBS_PER_PAGE)
+            page = await self.history.list_statistics(after=after, limit=JOBS_PER_PAGE)
             rows.update(await asyncio.to_thread(self._to_rows, page))
             if len(page) < JOBS_PER_PAGE:
                 break
             after = page[-1].job
         self._rows = rows
-        self._read_at = self._clock()
+        self._read_at = self.clock()
         self._read_seconds = self._read_at - started_at
 
     def _to_rows(self, page: Sequence[JobStatistics]) -> dict[str, tuple[tuple[int, int], JobRow]]:
@@ -89,25 +83,14 @@ class Exporter:
                 continue
             cached = self._rows.get(record.job)
             if cached is None or cached[0] != record.figures.version:
-                values = stored_quantiles(record, self._text.quantiles)
-                cached = (
-                    record.figures.version,
-                    JobRow(
-                        record.job,
-                        record.success,
-                        record.failed,
-                        record.figures,
-                        record.last,
-                        values,
-                        dsari_name=record.dsari_name,
-                    ),
-                )
+                values = stored_quantiles(record, self.renderer.quantiles)
+                counts = record.success, record.failed
+                row = JobRow(record.job, *counts, record.figures, record.last, values, dsari_name=record.dsari_name)
+                cached = record.figures.version, row
             rows[record.job] = cached
         return rows
 
     def _render(self) -> bytes:
-        text = self._text
-        rows = [row for _, row in self._rows.values()]
-        return "".join(
-            (*text.render(rows, ()), text.render_exporter_metrics(self._read_seconds), version_info("dkron_build_info"))
-        ).encode()
+        jobs = "".join(self.renderer.render([row for _, row in self._rows.values()], ()))
+        exporter = self.renderer.render_exporter_metrics(self._read_seconds)
+        return (jobs + exporter + version_info("dkron_build_info")).encode()

@@ -30,13 +30,12 @@ MAX_PERFORMANCE_VALUES: Final = 10_000
 
 
 class _Check(NamedTuple):
-    """The latest result of a check on one node, from the `run` with this group number. `at` is in seconds since the
-    epoch."""
+    """The latest result of a check on one node, from the `run` with this group number. `at` is a Unix time."""
 
     run: int
     status: int
     at: float
-    figures: list[PerformanceValue]
+    performance: list[PerformanceValue]
 
 
 class CheckResults(Collector):
@@ -48,8 +47,7 @@ class CheckResults(Collector):
         self._results: dict[tuple[str, str], _Check] = {}
 
     def add(self, execution: Execution, output: bytes) -> None:
-        """Keep a result, unless it belongs to an older run. `output` is the complete output, or empty if it is too
-        long."""
+        """Keep a result, unless it belongs to an older run. `output` is complete, or empty if it is too long."""
         key = (execution.job, execution.node)
         if key not in self._results and len(self._results) >= MAX_CHECKS:
             self._drop_old()
@@ -60,8 +58,7 @@ class CheckResults(Collector):
             self._results[key] = _Check(execution.group, execution.check.code, ended, parse_performance_data(output))
 
     def _drop_old(self) -> None:
-        """Drop the results of deleted jobs and of shadows, and those of nodes on which a job's newest run did not take
-        place."""
+        """Drop the results of deleted jobs, of shadow jobs, and of nodes that a job's newest run did not use."""
         scheduler = self._scheduler()
         self._results = {
             (job, node): check
@@ -75,20 +72,18 @@ class CheckResults(Collector):
     def collect(self) -> Iterable[Metric]:
         self._drop_old()
         labels = ("job_name", "node")
-        status = GaugeMetricFamily(
-            "dkron_check_status", "Result of a check: 0 ok, 1 warning, 2 critical, 3 unknown.", labels=labels
-        )
+        help_text = "Result of a check: 0 ok, 1 warning, 2 critical, 3 unknown."
+        status = GaugeMetricFamily("dkron_check_status", help_text, labels=labels)
         times = GaugeMetricFamily("dkron_check_time_seconds", "When a check ended, since 1970.", labels=labels)
-        values = GaugeMetricFamily(
-            "dkron_check_value", "Performance data of a check, in its own units.", labels=(*labels, "label", "unit")
-        )
+        help_text = "Performance data of a check, in its own units."
+        values = GaugeMetricFamily("dkron_check_value", help_text, labels=(*labels, "label", "unit"))
         remaining = MAX_PERFORMANCE_VALUES
         for key, check in self._results.items():
             status.add_metric(key, check.status)
             times.add_metric(key, check.at)
-            for figure in check.figures[:remaining]:
-                values.add_metric((*key, figure.label, figure.unit), figure.value)
-            remaining -= min(remaining, len(check.figures))
+            for item in check.performance[:remaining]:
+                values.add_metric((*key, item.label, item.unit), item.value)
+            remaining -= min(remaining, len(check.performance))
         return (status, times, values) if self._results else ()
 
 
@@ -124,9 +119,7 @@ class LeaderView:
         return self.statistics.rows(self.exported_jobs())
 
     def running(self) -> list[RunningRow]:
-        """Return the executions in flight."""
-        runs = self.scheduler.runs.dispatched()
-        return [RunningRow(run.job, run.id, run.fire, run.started) for run in runs]
+        return [RunningRow(run.job, run.id, run.fire, run.started) for run in self.scheduler.runs.dispatched()]
 
 
 class LeaderGauges(Collector):
@@ -140,6 +133,7 @@ class LeaderGauges(Collector):
             return
         scheduler = leader.scheduler
         waiting = sum(map(len, scheduler.queue.by_job.values()))
+        unavailable = leader.history_unavailable_seconds()
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag_seconds),
             ("dkron_jobs", "Scheduled jobs.", len(leader.exported_jobs())),
@@ -147,11 +141,7 @@ class LeaderGauges(Collector):
             ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, scheduler.runs.in_flight.values()))),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
             ("dkron_groups_in_store", "Runs not yet moved to the history.", len(scheduler.runs)),
-            (
-                "dkron_history_away_seconds",
-                "How long the history has not been writable, 0 if it is.",
-                leader.history_unavailable_seconds(),
-            ),
+            ("dkron_history_away_seconds", "How long the history has not been writable, 0 if it is.", unavailable),
         ):
             yield GaugeMetricFamily(name, help_text, value=value)
 
@@ -176,12 +166,8 @@ class ClusterGauges(Collector):
         yield state
         drained = {name: self._seconds_since(drain.value.since) for name, drain in self.mirror.drains.items()}
         yield labelled_gauge("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
-        yield labelled_gauge(
-            "dkron_node_clock_offset_seconds",
-            "How far the node's clock is ahead of the leader's; negative if it is behind.",
-            "node",
-            self.offsets(),
-        )
+        help_text = "How far the node's clock is ahead of the leader's; negative if it is behind."
+        yield labelled_gauge("dkron_node_clock_offset_seconds", help_text, "node", self.offsets())
         pause = self.mirror.pause
         paused = 0.0 if pause is None or not pause.value.is_active else self._seconds_since(pause.value.since)
         yield GaugeMetricFamily("dkron_paused_seconds", "How long all scheduling has been paused.", value=paused)
@@ -201,9 +187,8 @@ class DiskGauges(Collector):
             usage = shutil.disk_usage(self._data_dir)
         except OSError:
             return
-        yield GaugeMetricFamily(
-            "dkron_disk_free_bytes", "Free space on the disk that holds the data directory.", value=usage.free
-        )
+        help_text = "Free space on the disk that holds the data directory."
+        yield GaugeMetricFamily("dkron_disk_free_bytes", help_text, value=usage.free)
         yield GaugeMetricFamily("dkron_disk_size_bytes", "Size of that disk.", value=usage.total)
 
 
@@ -215,16 +200,12 @@ class CertificateGauge(Collector):
         self._seconds_left = seconds_left
 
     def collect(self) -> Iterable[Metric]:
-        yield labelled_gauge(
-            f"dkron_{self._port}_certificate_left_seconds",
-            f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires.",
-            "certificate",
-            self._seconds_left(),
-        )
+        name = f"dkron_{self._port}_certificate_left_seconds"
+        text = f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires."
+        yield labelled_gauge(name, text, "certificate", self._seconds_left())
 
 
 def labelled_gauge(name: str, help_text: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
-    """Return a gauge with one label."""
     gauge = GaugeMetricFamily(name, help_text, labels=(label,))
     for key, value in values.items():
         gauge.add_metric((key,), value)

@@ -205,9 +205,8 @@ class JobMetricsRenderer:
     def __init__(self, quantiles: Sequence[float] = DEFAULT_QUANTILES, *, dsari: bool = False) -> None:
         self.quantiles = tuple(quantiles)
         self.dsari = dsari
-        self._metrics_by_naming = {
-            for_dsari: _with_names(_JOB_METRICS, for_dsari) for for_dsari in ((False, True) if dsari else (False,))
-        }
+        namings = (False, True) if dsari else (False,)
+        self._metrics_by_naming = {for_dsari: _with_names(_JOB_METRICS, for_dsari) for for_dsari in namings}
         """The metrics of jobs in the order of the text, by whether they have dsari's names."""
         self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         """By job: the row, the job's name in dsari, and the lines."""
@@ -236,14 +235,13 @@ class JobMetricsRenderer:
                         yield f"{name}{{{_run_labels(run, names)}}} {at / 1e9!r}\n"
 
     def render_exporter_metrics(self, seconds: float) -> str:
-        """Return the metrics about the exporter itself."""
         names = [("dkron_time_seconds", "dkron_exporter_collect_seconds")]
         if self.dsari:
             names.append(("dsari_time", "dsari_exporter_collect_seconds"))
         parts = [
             f"{metric_header(now, 'gauge', 'Time of this server.')}{now} {time.time()!r}\n"
-            f"{metric_header(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {seconds!r}\n"
-            for now, collecting in names
+            f"{metric_header(took, 'gauge', 'Time it took to collect the metrics of jobs.')}{took} {seconds!r}\n"
+            for now, took in names
         ]
         if self.dsari:
             parts.append(version_info("dsari_version_info"))
@@ -251,10 +249,8 @@ class JobMetricsRenderer:
 
     def _lines(self, row: JobRow, dsari_name: str) -> tuple[str, ...]:
         """Return the row's lines for each metric in `_metrics_by_naming`."""
-        durations, latencies = (
-            [*zip(self.quantiles, values, strict=False)]
-            for values in row.values or _recent_quantiles(row.statistics, self.quantiles)
-        )
+        quantile_values = row.values or _recent_quantiles(row.statistics, self.quantiles)
+        durations, latencies = ([*zip(self.quantiles, values, strict=False)] for values in quantile_values)
         lines: list[str] = []
         for dsari, metrics in self._metrics_by_naming.items():
             label = _job_label(dsari_name if dsari else row.job)
@@ -284,9 +280,7 @@ def metric_header(name: str, kind: str, help: str) -> str:
 
 def _with_names(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
     """Return the metrics with their names in dkronpy or in dsari, without those that dsari lacks."""
-    return [
-        (name, family, getter) for family, getter in metrics.items() if (name := family.dsari if dsari else family.ours)
-    ]
+    return [(name, family, get) for family, get in metrics.items() if (name := family.dsari if dsari else family.ours)]
 
 
 def _dsari_names(rows: Collection[JobRow]) -> dict[str, str]:

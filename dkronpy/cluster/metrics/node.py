@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -36,55 +36,32 @@ class Metrics:
         registry.register(LeaderGauges(lambda: self.leader_view))
         registry.register(self.checks)
         gauge = partial(Gauge, registry=registry)
+        counter: Callable[..., Counter] = partial(Counter, registry=registry)
         histogram = partial(Histogram, registry=registry)
         gauge("dkron_build_info", "Always 1.", ("version",)).labels(__version__).set(1)
         self.leading = gauge("dkron_leader", "1 on the leader, else 0.")
         self.epoch = gauge("dkron_leader_epoch", "Epoch of this node's last claim.")
-        self.clock_offset = gauge(
-            "dkron_clock_offset_seconds", "Largest difference between this server's clock and another server's."
-        )
-        self.lateness = histogram(
-            "dkron_lateness_seconds",
-            "From a scheduled fire to the start of its first attempt.",
-            buckets=LATENESS_BUCKETS_SECONDS,
-        )
-        self.dispatch = histogram(
-            "dkron_dispatch_seconds",
-            "Lateness of runs, without the time that they waited for their turn or for a node.",
-            buckets=LATENESS_BUCKETS_SECONDS,
-        )
-        self.duration = histogram(
-            "dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION_BUCKETS_SECONDS
-        )
-        self.fires = Counter(
-            "dkron_fires",
-            "Fires and triggers decided, by outcome and reason.",
-            ("outcome", "reason"),
-            registry=registry,
-        )
-        self.commit_seconds = histogram(
-            "dkron_store_commit_seconds",
-            "How long the store took for the leader's commits.",
-            buckets=COMMIT_BUCKETS_SECONDS,
-        )
-        self.store_failing = gauge(
-            "dkron_store_failing_seconds", "How long calls to the store have been failing, 0 if they succeed."
-        )
-        self._notifications = Counter(
-            "dkron_notifications", "Notifications that were sent or given up.", ("outcome",), registry=registry
-        )
-        self._reports = Counter(
-            "dkron_reports",
-            "Reports after executions, by receiver and outcome.",
-            ("receiver", "outcome"),
-            registry=registry,
-        )
+        help_text = "Largest difference between this server's clock and another server's."
+        self.clock_offset = gauge("dkron_clock_offset_seconds", help_text)
+        help_text = "From a scheduled fire to the start of its first attempt."
+        self.lateness = histogram("dkron_lateness_seconds", help_text, buckets=LATENESS_BUCKETS_SECONDS)
+        help_text = "Lateness of runs, without the time that they waited for their turn or for a node."
+        self.dispatch = histogram("dkron_dispatch_seconds", help_text, buckets=LATENESS_BUCKETS_SECONDS)
+        help_text = "From start to end of an execution."
+        self.duration = histogram("dkron_duration_seconds", help_text, buckets=DURATION_BUCKETS_SECONDS)
+        self.fires = counter("dkron_fires", "Fires and triggers decided, by outcome and reason.", ("outcome", "reason"))
+        help_text = "How long the store took for the leader's commits."
+        self.commit_seconds = histogram("dkron_store_commit_seconds", help_text, buckets=COMMIT_BUCKETS_SECONDS)
+        help_text = "How long calls to the store have been failing, 0 if they succeed."
+        self.store_failing = gauge("dkron_store_failing_seconds", help_text)
+        self._notifications = counter("dkron_notifications", "Notifications that were sent or given up.", ("outcome",))
+        help_text = "Reports after executions, by receiver and outcome."
+        self._reports = counter("dkron_reports", help_text, ("receiver", "outcome"))
         self.running = gauge("dkron_running_executions", "Executions in flight on this node.")
         self.issues = gauge("dkron_health_issues", "Issues that /health reports.")
         self.loop_lag = gauge("dkron_event_loop_lag_seconds", "Largest delay of the event loop in the last second.")
 
     def started_leading(self, epoch: int) -> None:
-        """Record that this node has become the leader."""
         self.epoch.set(epoch)
         self.leading.set(1)
         self._count("agent.leadership_acquired", "scheduler.start")
@@ -116,13 +93,11 @@ class Metrics:
         for execution, report in step.results:
             if execution.check:
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
-            if (
-                execution.attempt and not execution.state.may_have_run
-            ):  # decided as a run, but its node never got the dispatch
-                self.fires.labels(execution.state.value, execution.reason).inc()
             if execution.state.may_have_run:
                 for sink in self.sinks:
                     sink.record_execution(execution)
+            elif execution.attempt:  # It was decided as a run, but its node never got the dispatch.
+                self.fires.labels(execution.state.value, execution.reason).inc()
             if report is None or execution.started is None:
                 continue
             if execution.start_delay is not None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import wait
 from typing import Final
 
@@ -89,7 +89,8 @@ class Statsd:
             for sample in family.samples:
                 if sample.name.endswith(("_created", "_bucket", "_info")):
                     continue
-                name = sample.name.removeprefix("dkron_") + _suffix(sample.labels)
+                # statsd has no labels, so their values become part of the name.
+                name = ".".join([sample.name.removeprefix("dkron_"), *filter(None, sample.labels.values())])
                 if family.type == "gauge":
                     self.gauge(name, sample.value)
                 elif increase := sample.value - self._reported_totals.get(name, 0):
@@ -135,15 +136,8 @@ class Statsd:
 
 
 async def report_periodically(sinks: Iterable[Statsd], registry: CollectorRegistry) -> None:
-    """Report the registry regularly, until cancelled."""
-
     def report_to_all() -> None:
         for sink in sinks:
             sink.report(registry)
 
     await run_periodically(report_to_all, REPORT_INTERVAL_SECONDS, wait_first=True)
-
-
-def _suffix(labels: Mapping[str, str]) -> str:
-    """Return the labels as part of a name, because statsd has no labels."""
-    return "".join(f".{value}" for value in labels.values() if value)

@@ -51,9 +51,7 @@ class DispatchQueue:
         if limits == NO_LIMITS:
             self._queue.put_nowait(dispatch)
         elif dispatch.key not in self._checks:
-            self._checks[dispatch.key] = asyncio.create_task(
-                self._check(dispatch, limits), name="the check of a dispatch"
-            )
+            self._checks[dispatch.key] = asyncio.create_task(self._check(dispatch, limits), name="a dispatch's check")
 
     def clear(self) -> None:
         while self._checks:
@@ -89,12 +87,9 @@ class DispatchQueue:
                     self._reporter.send(DispatchRejected(dispatch.key, "the start lease has expired", again=True))
                 continue
             for dispatch in dispatches:
-                self._reporter.executions.setdefault(
-                    dispatch.key, ExecutionReport(ends_with_agent=_ends_with_agent(dispatch))
-                )
-            rejected = await self._reporter.runner().start(
-                [self._with_trigger_dir(dispatch) for dispatch in dispatches]
-            )
+                report = ExecutionReport(ends_with_agent=_ends_with_agent(dispatch))
+                self._reporter.executions.setdefault(dispatch.key, report)
+            rejected = await self._reporter.runner().start(list(map(self._with_trigger_dir, dispatches)))
             for key, reason in rejected.items():
                 if reason != ALREADY_STARTED_REASON:
                     self._fail(key, reason, unable=UNWRITABLE_REASON in reason)
@@ -120,11 +115,8 @@ class DispatchQueue:
         output = format_note(reason)
         digest = hashlib.sha256(output).hexdigest()
         ended = ExecutionEnded(key, state, None, self._now(), None, reason, len(output), digest, tail=output)
-        self._reporter.send(
-            msgspec.structs.replace(
-                ended, refused=refused, unable=unable, cause=find_common_cause(output, self._node_name)
-            )
-        )
+        cause = find_common_cause(output, self._node_name)
+        self._reporter.send(msgspec.structs.replace(ended, refused=refused, unable=unable, cause=cause))
 
 
 def _ends_with_agent(dispatch: Dispatch) -> bool:

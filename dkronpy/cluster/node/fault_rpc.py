@@ -28,16 +28,13 @@ MAX_MESSAGE_CHARS: Final = 500
 
 def truncate_faults(faults: Faults) -> Faults:
     """Return the kinds that have faults, with as much of their messages as fits into an alarm."""
-    return {
-        kind: [to_single_line(text, MAX_MESSAGE_CHARS) for text in texts[:MAX_MESSAGES_PER_KIND]]
-        + (
-            [f"there are {len(texts) - MAX_MESSAGES_PER_KIND} more in its log"]
-            if len(texts) > MAX_MESSAGES_PER_KIND
-            else []
-        )
-        for kind, texts in faults.items()
-        if texts
-    }
+    truncated: dict[str, list[str]] = {}
+    for kind, texts in faults.items():
+        if texts:
+            truncated[kind] = [to_single_line(text, MAX_MESSAGE_CHARS) for text in texts[:MAX_MESSAGES_PER_KIND]]
+        if len(texts) > MAX_MESSAGES_PER_KIND:
+            truncated[kind].append(f"there are {len(texts) - MAX_MESSAGES_PER_KIND} more in its log")
+    return truncated
 
 
 def handler(name: str, keys: KeyProvider, faults: Callable[[], Faults]) -> Handler:

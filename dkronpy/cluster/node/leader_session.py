@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import partial
 
 from dkronpy.cluster.node.node import Node, StaleEpochError
 from dkronpy.cluster.rpc import tls
@@ -23,12 +24,9 @@ HEARTBEAT_SECONDS = 4.0
 
 def handler(node: Node, keys: KeyProvider, admit: Callable[[StoreId], str | None] = lambda _: None) -> tls.Handler:
     """Return the handler for `PATH`. `admit` returns why the node does not obey the leader of a store, or None."""
-    return RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, heartbeat_seconds=HEARTBEAT_SECONDS).channel_handler(
-        node.name,
-        keys,
-        lambda channel: _serve(node, channel, admit),
-        on_end=lambda error: log.info("the session with a leader ended: %s", error),
-    )
+    endpoint = RpcEndpoint(PATH, ToNode, ToLeader | AttachRejected, heartbeat_seconds=HEARTBEAT_SECONDS)
+    log_end = partial(log.info, "the session with a leader ended: %s")
+    return endpoint.channel_handler(node.name, keys, lambda channel: _serve(node, channel, admit), on_end=log_end)
 
 
 async def _serve(node: Node, channel: RpcChannel[ToNode], admit: Callable[[StoreId], str | None]) -> None:

@@ -37,8 +37,7 @@ def why_forbidden(dispatch: Dispatch, limits: NodeLimits) -> str:
 
 
 async def check_limits(dispatch: Dispatch, limits: NodeLimits) -> str:
-    """Run `why_forbidden` in a thread. Each user has their own threads, so a hanging look-up only delays that user's
-    runs."""
+    """Run `why_forbidden` in a thread. Threads are per user, so a hanging look-up only delays that user's runs."""
     try:
         return await _thread_for(dispatch.executor, dispatch.config.get("su", "")).run(why_forbidden, dispatch, limits)
     except OSError as error:
@@ -91,12 +90,10 @@ def _why_command_forbidden(dispatch: Dispatch, config: ShellConfig, limits: Node
     if reason := limits.command_refusal(argv):
         return reason
     variables = list(_variables(dispatch, config))
-    forbidden_by_entry = [
-        [name for name, value in variables if not entry.allows_variable(name, value)]
-        for entry in limits.entries_for(argv)
-    ]
+    entries = limits.entries_for(argv)
+    forbidden = [[name for name, value in variables if not entry.allows_variable(name, value)] for entry in entries]
     # Several entries may allow the command. One that also allows all of the variables is enough.
-    fewest = min(forbidden_by_entry, key=len)
+    fewest = min(forbidden, key=len)
     return f"allow-commands does not let this command have {', '.join(fewest)}" if fewest else ""
 
 

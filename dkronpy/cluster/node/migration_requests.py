@@ -1,8 +1,6 @@
-"""Handles the leader's requests to inspect or change another scheduler on this machine, such as cron, during a
-migration.
+"""Handles the leader's migration requests, which inspect or change another scheduler on this machine, such as cron.
 
-Each request runs in its own process, so the agent neither loads the migration code nor blocks on it, and can kill it at
-any time."""
+Each request runs in its own process, so the agent neither loads the migration code nor blocks on it."""
 
 from __future__ import annotations
 
@@ -14,14 +12,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.cluster.node.limits import why_migration_forbidden
+from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import (
-    MIGRATION_REQUEST_TIMEOUT_SECONDS,
-    MigrationRequestFailed,
-    MigrationRequestPart,
-    MigrationResponsePart,
-    split_into_parts,
-)
+from dkronpy.core.model.nodes.messages import MIGRATION_REQUEST_TIMEOUT_SECONDS, MigrationRequestFailed
 from dkronpy.runner.child import run_child
 
 log = logging.getLogger(__name__)
@@ -31,10 +24,9 @@ WORKER_MODULE: Final = "dkronpy.features.migration.cutover"
 
 @dataclass(eq=False, repr=False)
 class MigrationRequestHandler:
-    """`_send` sends a message to the leader, and `_has_lease` returns whether the leader is known to be still in
-    charge."""
+    """`_send` sends a message to the leader, and `_has_lease` returns whether that leader is still in charge."""
 
-    _send: Callable[[MigrationResponsePart | MigrationRequestFailed], None]
+    _send: Callable[[messages.MigrationResponsePart | MigrationRequestFailed], None]
     _limits: Callable[[], NodeLimits]
     _has_lease: Callable[[], bool]
 
@@ -45,12 +37,12 @@ class MigrationRequestHandler:
         """Lets the requests that change something run one at a time, in the order in which they came."""
         self._last_stderr = ""
 
-    def receive(self, part: MigrationRequestPart) -> None:
+    def receive(self, part: messages.MigrationRequestPart) -> None:
         """Collect one part of a request, and start the worker after the last part."""
         self._parts.setdefault(part.number, []).append(part.data)
         if part.last:
             request = b"".join(self._parts.pop(part.number))
-            task = asyncio.create_task(self._respond(part.number, request, changes=part.changes), name="a question")
+            task = asyncio.create_task(self._respond(part.number, request, changes=part.changes), name="a migration")
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
@@ -68,26 +60,20 @@ class MigrationRequestHandler:
             await asyncio.wait(self._tasks)
 
     async def _respond(self, number: int, request: bytes, *, changes: bool) -> None:
+        lock = self._change_lock if changes else nullcontext()
         try:
-            async with (
-                asyncio.timeout(MIGRATION_REQUEST_TIMEOUT_SECONDS),
-                self._change_lock if changes else nullcontext(),
-            ):
+            async with asyncio.timeout(MIGRATION_REQUEST_TIMEOUT_SECONDS), lock:
                 if reason := await asyncio.to_thread(why_migration_forbidden, self._limits()):
                     self._send(MigrationRequestFailed(number, reason, refused=True))
                 elif changes and not self._has_lease():
-                    self._send(
-                        MigrationRequestFailed(number, "the leader has not confirmed lately that it still leads")
-                    )
+                    reason = "the leader has not confirmed lately that it still leads"
+                    self._send(MigrationRequestFailed(number, reason))
                 else:
-                    for data, last in split_into_parts(await self._run_worker(request)):
-                        self._send(MigrationResponsePart(number, data, last))
+                    for data, last in messages.split_into_parts(await self._run_worker(request)):
+                        self._send(messages.MigrationResponsePart(number, data, last))
         except TimeoutError:
-            self._send(
-                MigrationRequestFailed(
-                    number, f"the old scheduler took more than {MIGRATION_REQUEST_TIMEOUT_SECONDS:g} s"
-                )
-            )
+            reason = f"the old scheduler took more than {MIGRATION_REQUEST_TIMEOUT_SECONDS:g} s"
+            self._send(MigrationRequestFailed(number, reason))
         except OSError as error:
             self._send(MigrationRequestFailed(number, str(error)))
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from dkronpy.cluster.node.dispatch_queue import DispatchQueue
@@ -19,23 +20,9 @@ from dkronpy.cluster.node.migration_requests import MigrationRequestHandler
 from dkronpy.cluster.node.recent_deaths import RecentRunnerDeaths
 from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.cluster.node.runner_client import RunnerClient
+from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import (
-    START_LEASE_NS,
-    Attach,
-    DispatchBatch,
-    DispatchRejected,
-    ExecutionStatus,
-    Inventory,
-    KillExecution,
-    LeaseGrant,
-    LeaseRequest,
-    MigrationRequestPart,
-    OutputStored,
-    ResultsStored,
-    ToLeader,
-    ToNode,
-)
+from dkronpy.core.model.nodes.messages import Attach, ToLeader, ToNode
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.units import TimeNs
 from dkronpy.runner.crash_report import read_cause
@@ -105,7 +92,7 @@ class Node:
         """Why this node can't run jobs at the moment."""
         return self._runner_error or self._session_error or None
 
-    def in_flight(self) -> list[ExecutionStatus]:
+    def in_flight(self) -> list[messages.ExecutionStatus]:
         """Return the executions that have not ended."""
         return [execution.status(key) for key, execution in self._executions.items() if execution.ended is None]
 
@@ -136,17 +123,12 @@ class Node:
         self._reporter.load(self._runner.initial_executions)
 
     async def run(self) -> None:
-        """Start dispatches and acknowledge stored executions until cancelled. Replace the runner whenever it is
-        gone."""
+        """Start dispatches and acknowledge stored executions until cancelled. Replace the runner when it is gone."""
         while True:
             async with asyncio.TaskGroup() as group:
                 parts = (self._dispatches.run, self._reporter.send_acks, self._request_leases)
-                tasks = [
-                    start_critical_task(
-                        group, self._until_runner_lost(part), part.__qualname__, may_end=self._runner_lost.is_set
-                    )
-                    for part in parts
-                ]
+                start = partial(start_critical_task, group, may_end=self._runner_lost.is_set)
+                tasks = [start(self._until_runner_lost(part), part.__qualname__) for part in parts]
                 await self._runner_lost.wait()
                 for task in tasks:
                     task.cancel()
@@ -200,8 +182,7 @@ class Node:
     # ---- the session with the leader
 
     def set_executors(self, executors: Sequence[PluginDescription]) -> None:
-        """Set the executors that plug-ins on this node provide. A change restarts the session, to send a new
-        inventory."""
+        """Set the executors of this node's plug-ins. A change restarts the session, to send a new inventory."""
         if self._executors != (described := tuple(executors)):
             self._executors = described
             self._end_session()
@@ -210,18 +191,15 @@ class Node:
         """Replace the current session. Dispatches of the old session that have not started yet never will. `on_end` is
         called when the new session ends. Raises StaleEpochError, or OSError if the epoch can't be saved."""
         if message.epoch < self._epoch:
-            raise StaleEpochError(
-                f"node {self.name} has seen epoch {self._epoch}, but {message.leader} leads epoch {message.epoch}",
-                self._epoch,
-            )
+            reason = f"node {self.name} has seen epoch {self._epoch}, but {message.leader} leads epoch {message.epoch}"
+            raise StaleEpochError(reason, self._epoch)
         if message.epoch > self._epoch:
             # The epoch is saved before the session begins, so that a crash can't make the node accept an older leader.
             try:
                 replace_file(self._epoch_file, str(message.epoch))
             except OSError as error:
-                self._session_error = (
-                    f"can't take orders, because {self._epoch_file} can't be written: {error.strerror}"
-                )
+                reason = f"{self._epoch_file} can't be written: {error.strerror}"
+                self._session_error = f"can't take orders, because {reason}"
                 raise
             self._epoch = message.epoch
             self._session_error = ""
@@ -249,19 +227,17 @@ class Node:
 
     def _send_inventory(self) -> None:
         self._reporter.resend_results()  # They are not part of the inventory, because there may be thousands.
-        statuses = tuple(execution.status(key) for key, execution in self._executions.items())
-        self._send(
-            Inventory(
-                self.spool,
-                statuses,
-                takes_secrets=True,
-                executors=self._executors,
-                takes_questions=True,
-                fault=self._runner_error,
-                knows_later_options=True,
-                limits=self._limits().for_announcement(),
-            )
+        inventory = messages.Inventory(
+            self.spool,
+            tuple(execution.status(key) for key, execution in self._executions.items()),
+            takes_secrets=True,
+            executors=self._executors,
+            takes_questions=True,
+            fault=self._runner_error,
+            knows_later_options=True,
+            limits=self._limits().for_announcement(),
         )
+        self._send(inventory)
         self._reporter.resend_output()
 
     def _send(self, message: ToLeader) -> None:
@@ -273,7 +249,7 @@ class Node:
         return self._send_to_leader is not None and self._monotonic() <= self._lease_end
 
     def _request_lease(self) -> None:
-        self._send(LeaseRequest(self._monotonic()))
+        self._send(messages.LeaseRequest(self._monotonic()))
 
     async def _request_leases(self) -> None:
         await run_periodically(self._request_lease, LEASE_REQUEST_INTERVAL_SECONDS)
@@ -281,26 +257,26 @@ class Node:
     def receive(self, message: ToNode) -> None:
         """Handle a message from the session's leader."""
         match message:
-            case LeaseGrant(at):
+            case messages.LeaseGrant(at):
                 # The lease counts from the time of the request, so a delayed grant can't extend it.
-                self._lease_end = max(self._lease_end, at + START_LEASE_NS)
-            case DispatchBatch(spool, dispatches):
+                self._lease_end = max(self._lease_end, at + messages.START_LEASE_NS)
+            case messages.DispatchBatch(spool, dispatches):
                 for dispatch in dispatches:
                     if spool != self.spool:
-                        self._send(DispatchRejected(dispatch.key, "the order is for another spool"))
+                        self._send(messages.DispatchRejected(dispatch.key, "the order is for another spool"))
                     elif dispatch.key in self._executions:
                         self._reporter.report_again(dispatch.key)
                     else:
                         self._dispatches.add(dispatch, self._limits())
-            case KillExecution(key, force):
+            case messages.KillExecution(key, force):
                 if not self._dispatches.kill_if_unchecked(key) and key in self._executions:
                     task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
                     task.add_done_callback(_log_failure)
-            case OutputStored(key, offset):
+            case messages.OutputStored(key, offset):
                 self._reporter.on_output_stored(key, offset)
-            case ResultsStored(keys):
+            case messages.ResultsStored(keys):
                 self._reporter.on_results_stored(keys)
-            case MigrationRequestPart():
+            case messages.MigrationRequestPart():
                 self._migration_requests.receive(message)
             case Attach():
                 raise ValueError("call attach() to start a session")

@@ -24,15 +24,12 @@ class RecentRunnerDeaths:
 
     def warnings(self) -> list[str]:
         """Describe the latest death, if it is recent."""
-        return [self._message("has died")] if self._recent() else []
+        return [f"the runner has died: {self._cause}"] if self._recent() else []
 
     def faults(self) -> list[str]:
         """Describe the recent deaths if there are so many that the node is unhealthy."""
-        return [self._message("keeps dying")] if len(self._recent()) >= MIN_DEATHS_FOR_FAULT else []
+        return [f"the runner keeps dying: {self._cause}"] if len(self._recent()) >= MIN_DEATHS_FOR_FAULT else []
 
     def _recent(self) -> list[TimeNs]:
         since = self._monotonic() - RETENTION_MINUTES * MINUTE
         return [time for time in self._times if time > since]
-
-    def _message(self, verb: str) -> str:
-        return f"the runner {verb}: {self._cause}"

@@ -11,15 +11,8 @@ from contextlib import suppress
 
 from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.messages import (
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    OutputGrew,
-    OutputPart,
-    ToLeader,
-)
+from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ToLeader
 
 OUTPUT_PART_BYTES = 256_000
 """An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""
@@ -55,7 +48,7 @@ class ExecutionReporter:
         self._acks: set[ExecutionKey] = set()
         self._wake_acks = asyncio.Event()
 
-    def load(self, statuses: Sequence[ExecutionStatus]) -> None:
+    def load(self, statuses: Sequence[messages.ExecutionStatus]) -> None:
         """Take over the executions that a new runner knows. All others were never started, or are acknowledged."""
         self._acks.clear()  # The runner lists these executions again.
         previous = dict(self.executions)
@@ -63,7 +56,8 @@ class ExecutionReporter:
         for status in statuses:
             execution = self.executions[status.key] = previous.get(status.key, ExecutionReport())
             execution.size = max(execution.size, status.size)
-            execution.started, execution.ended = status.started, status.ended
+            execution.started = status.started
+            execution.ended = status.ended
             execution.ends_with_agent = status.ends_with_agent
 
     def resend_results(self) -> None:
@@ -104,13 +98,13 @@ class ExecutionReporter:
         elif execution.started is not None:
             self.send(ExecutionStarted(key, execution.started))
 
-    def on_event(self, event: ExecutionStarted | OutputGrew | ExecutionEnded) -> None:
+    def on_event(self, event: ExecutionStarted | messages.OutputGrew | ExecutionEnded) -> None:
         execution = self.executions.setdefault(event.key, ExecutionReport())
         match event:
             case ExecutionStarted(_, at):
                 execution.started = at
                 self.send(event)
-            case OutputGrew(key, size):
+            case messages.OutputGrew(key, size):
                 execution.size = max(execution.size, size)
                 self._send_output(key, execution)
             case ExecutionEnded(key):
@@ -130,7 +124,7 @@ class ExecutionReporter:
         if data:
             execution.sent = start + len(data)
             self._parts_in_flight.add(key)
-            self.send(OutputPart(key, start, data))
+            self.send(messages.OutputPart(key, start, data))
         elif execution.ended is not None:
             # The runner couldn't keep the rest, for example on a full disk. The result says so.
             execution.sent = execution.stored = execution.size

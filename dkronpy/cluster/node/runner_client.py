@@ -12,14 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import (
-    Dispatch,
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    OutputGrew,
-)
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.crash_report import describe_exit, read_cause, record_cause
 from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection, RunnerError
@@ -35,32 +28,24 @@ EXIT_TIMEOUT_SECONDS = 2.0
 """How long to wait for a runner's process to end after its connection has closed."""
 EXIT_CODE_TIMEOUT_SECONDS = 0.25
 """How long to wait for the exit code after that. This delays the start of the next runner."""
+EventHandler = Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None]
 
 
 class RunnerClient:
-    """The runners of a spool: the agent's own, which starts executions, and those of earlier agents, which finish
-    theirs.
+    """The runners of a spool: the agent's own, which starts executions, and earlier agents', which finish theirs.
 
     Create it with `connect`. It calls `on_event` for every event, in order, once `connect` has returned; events can
     arrive before `start` returns. It calls `on_lost` when the agent's own runner is gone, or an earlier one that had
-    executions. Then connect again: a new runner takes over the executions.
-    """
+    executions. Then connect again: a new runner takes over the executions."""
 
     def __init__(
-        self,
-        spool_dir: Path,
-        own: RunnerConnection,
-        earlier: Sequence[RunnerConnection],
-        on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
-        on_lost: Callable[[], None],
+        self, spool_dir: Path, runners: Sequence[RunnerConnection], on_event: EventHandler, on_lost: Callable[[], None]
     ) -> None:
+        own, *earlier = runners
         self.spool = own.spool_id
-        """The spool's id."""
         self.pid = own.pid
         """The process of the agent's own runner."""
-        self.initial_executions: tuple[ExecutionStatus, ...] = tuple(
-            status for runner in (own, *earlier) for status in runner.initial_executions
-        )
+        self.initial_executions = tuple(status for runner in runners for status in runner.initial_executions)
         """The unacknowledged executions when the connection was made."""
         self._spool_dir = spool_dir
         self._own = own
@@ -70,18 +55,13 @@ class RunnerClient:
         self._disconnected: RunnerConnection | None = None
         """The runner whose disconnection has caused the call of `on_lost`."""
         self._watches: dict[RunnerConnection, ProcessWatch] = {}
-        for runner in (own, *earlier):
+        for runner in runners:
             with suppress(ProcessLookupError):  # it has just ended, or is in another container
                 self._watches[runner] = ProcessWatch(runner.pid)
         asyncio.get_running_loop().call_soon(self._listen)
 
     @classmethod
-    async def connect(
-        cls,
-        spool_dir: Path,
-        on_event: Callable[[ExecutionStarted | OutputGrew | ExecutionEnded], None],
-        on_lost: Callable[[], None],
-    ) -> RunnerClient:
+    async def connect(cls, spool_dir: Path, on_event: EventHandler, on_lost: Callable[[], None]) -> RunnerClient:
         """Start a runner, and connect to it and to the runners of earlier agents. Raises RunnerError."""
         for _ in range(_MAX_CONNECT_ATTEMPTS):
             names = await asyncio.to_thread(_start_runner, spool_dir)
@@ -94,7 +74,7 @@ class RunnerClient:
                     runner.close()
                 await asyncio.sleep(_RETRY_DELAY_SECONDS)
             else:
-                return cls(spool_dir, runners[0], runners[1:], on_event, on_lost)
+                return cls(spool_dir, runners, on_event, on_lost)
         raise RunnerError(f"the runners of {spool_dir} keep disconnecting: see {spool_dir / 'runner.log'}")
 
     async def start(self, dispatches: Sequence[Dispatch]) -> dict[ExecutionKey, str]:
@@ -109,16 +89,12 @@ class RunnerClient:
         return rejected
 
     async def kill(self, key: ExecutionKey, *, force: bool = False) -> bool:
-        """End an execution, and return whether it was running. `force` skips the grace period. Raises
-        ConnectionError."""
+        """End an execution, and return whether it was running. `force` kills it at once. Raises ConnectionError."""
         runner = next((runner for runner, keys in self._earlier.items() if key in keys), self._own)
         return await runner.kill(key, force=force)
 
     async def ack(self, keys: Sequence[ExecutionKey]) -> None:
-        """Acknowledge executions, so that the runners delete their output. They never start again.
-
-        Raises ConnectionError.
-        """
+        """Let the runners delete the output of these executions, which never start again. Raises ConnectionError."""
         remaining = set(keys)
         for runner, known in list(self._earlier.items()):
             if theirs := remaining & known:
@@ -129,10 +105,8 @@ class RunnerClient:
         await self._own.ack(list(remaining))
 
     def read(self, key: ExecutionKey, offset: int, limit: int) -> tuple[int, bytes]:
-        """Read at most `limit` bytes of an execution's output from `offset`, see `read_output`.
-
-        If there are none although an ended execution has more output, the spool couldn't keep the rest.
-        """
+        """Read at most `limit` bytes of an execution's output from `offset`, see `read_output`. If there are none
+        although an ended execution has more output, the spool couldn't keep the rest."""
         return read_output(output_directory(self._spool_dir, spool_name(key)), offset, limit)
 
     async def cause_of_death(self) -> str:

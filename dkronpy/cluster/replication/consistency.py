@@ -1,19 +1,21 @@
 """Detects that this server's etcd has stalled, has diverged from its peers, or can't elect a leader with them.
 
 Raft assumes that no member forgets what it has acknowledged. After disks were restored from older copies, members can
-agree on the length of their log but not on its content, and etcd does not notice. `member_supervisor.py` runs these checks."""
+agree on the length of their log but not on its content, and etcd does not notice."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
+from itertools import compress
 from typing import Final
 
 from dkronpy.cluster.replication import diagnostics, rules
 from dkronpy.cluster.replication.context import POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.etcd.process import LOAD_BYTES_PER_SECOND
 from dkronpy.cluster.replication.peer_probe import STATUS_TIMEOUT_SECONDS, FingerprintRequest, FingerprintResponse
+from dkronpy.cluster.replication.rules import COMPARISON_INTERVAL_SECONDS
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import StoreUnavailableError
 from dkronpy.util.net.sockets import probe_connection
@@ -53,9 +55,7 @@ async def compare_periodically(context: ReplicationContext) -> None:
         except StoreUnavailableError as error:  # The member's lag grows meanwhile, which the health check reports.
             log.debug("can't compare etcd with the other members: %s", error)
 
-    await run_periodically(
-        attempt, rules.COMPARISON_INTERVAL_SECONDS, wait_first=True, only_if=lambda: context.has_quorum
-    )
+    await run_periodically(attempt, COMPARISON_INTERVAL_SECONDS, wait_first=True, only_if=lambda: context.has_quorum)
 
 
 async def _find_differing_peers(context: ReplicationContext) -> set[str]:
@@ -63,14 +63,13 @@ async def _find_differing_peers(context: ReplicationContext) -> set[str]:
     revision = await context.etcd.client.linearizable_revision()
     context.caught_up_at = started_at
     own = await compute_fingerprint(context, revision)
+
+    async def differs(name: str) -> bool:
+        reply = await context.probe.request(name, FingerprintRequest(revision), STATUS_TIMEOUT_SECONDS)
+        return isinstance(reply, FingerprintResponse) and reply.digest != own
+
     names = [peer.name for peer in context.peers if peer.has_quorum]
-    replies = await asyncio.gather(
-        *(context.probe.request(name, FingerprintRequest(revision), STATUS_TIMEOUT_SECONDS) for name in names)
-    )
-    digests = {
-        name: reply.digest for name, reply in zip(names, replies, strict=True) if isinstance(reply, FingerprintResponse)
-    }
-    return {name for name, digest in digests.items() if digest != own}
+    return set(compress(names, await asyncio.gather(*map(differs, names))))
 
 
 class _Stopwatch:
@@ -103,13 +102,11 @@ class StallDetector:
         self._stopwatch = _Stopwatch()
 
     async def why_stuck(self) -> str | None:
-        """Return why this member has to copy its peers' records, or None. Call this after each probe of the peers.
-        Raises OSError."""
+        """Call this after each probe: return why this member must copy its peers' records, or None. Raises OSError."""
         context = self._context
         revision = None if context.etcd_state is None else context.etcd_state.revision
-        behind = context.etcd.process.is_running and rules.is_left_behind(
-            context.me, context.probe.others, context.membership
-        )
+        is_running = context.etcd.process.is_running
+        behind = is_running and rules.is_left_behind(context.me, context.probe.others, context.membership)
         seconds = self._stopwatch.count(holds=behind and revision == self._revision)
         self._revision = revision
         size_by_url = {peer.url: peer.etcd.size for peer in context.peers if peer.etcd is not None and peer.has_quorum}
@@ -134,8 +131,7 @@ class ElectionDeadlockDetector:
         self._stopwatch = _Stopwatch()
 
     async def check(self) -> None:
-        """Record in the context whether the election is deadlocked. Call this after each probe of the peers. Raises
-        OSError."""
+        """Update the context's `is_deadlocked`. Call this after each probe of the peers. Raises OSError."""
         context = self._context
         leaderless = context.etcd.process.is_running and not any(member.has_quorum for member in context.members)
         voters = diagnostics.find_potential_quorum(context.view()) if leaderless else []

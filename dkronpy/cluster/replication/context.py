@@ -105,16 +105,12 @@ class ReplicationContext:
     def me(self) -> PeerStatus:
         """This server's current status."""
         membership = self.membership
-        basis = build_basic_status(self.settings, self.membership.stage, self._started)
-        return PeerStatus(
-            basis.name,
-            basis.stage,
-            membership.cluster,
-            membership.generation,
-            membership.era,
+        return replace(
+            build_basic_status(self.settings, membership.stage, self._started),
+            cluster=membership.cluster,
+            generation=membership.generation,
+            era=membership.era,
             used=bool(self.mirror.jobs or self.mirror.concurrency_groups) or self._has_user_records(),
-            joins=basis.joins,
-            started=basis.started,
             url=self.etcd.url,
             etcd=self.etcd_state,
             serving=self.store.has_backend,
@@ -149,13 +145,12 @@ class ReplicationContext:
         return not mirror.loaded.is_set() or bool(has_user_time_zone) or any(map(mirror.table, protected))
 
     def _is_replaceable(self) -> bool:
-        mirror = self.mirror
         stage = self.membership.stage
         # The job directory of a cluster may be on another member.
         has_directory = stage is StoreStage.MEMBER or (stage is StoreStage.ALONE and self.settings.job_dir is not None)
-        if not has_directory or self._has_user_records() or mirror.jobs_with_source < len(mirror.jobs):
+        if not has_directory or self._has_user_records() or self.mirror.jobs_with_source < len(self.mirror.jobs):
             return False
-        return all(group.value.source for group in mirror.concurrency_groups.values())
+        return all(group.value.source for group in self.mirror.concurrency_groups.values())
 
     def view(self, me: PeerStatus | None = None) -> ClusterView:
         """Return the status of all servers. `me` replaces this server's own status with a more complete one."""
@@ -199,8 +194,7 @@ class ReplicationContext:
             self.membership = membership
 
     def try_save_membership(self, membership: Membership) -> None:
-        """Adopt the membership even if it can't be saved. Use this only for changes that the next start doesn't
-        need."""
+        """Adopt the membership even if it can't be saved. Use this only for changes that a restart may lose."""
         try:
             self.save_membership(membership)
         except OSError as error:

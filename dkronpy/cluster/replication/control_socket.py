@@ -24,10 +24,8 @@ _MAX_MESSAGE_BYTES: Final = 1 << 16
 
 
 class RecoveryRequest(msgspec.Struct, frozen=True):
-    """Asks the server to continue the cluster alone.
-
-    Never add a field named `snapshot`. A server of release 0.3.0 would then accept the request, and ignore
-    `dry_run`."""
+    """Asks the server to continue the cluster alone. Never add a field named `snapshot`: a server of release 0.3.0
+    would then accept the request, and ignore `dry_run`."""
 
     dry_run: bool
     file: str | None = None
@@ -75,9 +73,8 @@ async def serve(directory: DataDirectory, recover: Callable[[RecoveryRequest], A
             connection, _ = await loop.sock_accept(listener)
             with connection:
                 try:
-                    request = msgspec.json.decode(
-                        await loop.sock_recv(connection, _MAX_MESSAGE_BYTES), type=RecoveryRequest
-                    )
+                    request_bytes = await loop.sock_recv(connection, _MAX_MESSAGE_BYTES)
+                    request = msgspec.json.decode(request_bytes, type=RecoveryRequest)
                     try:
                         reply = _RecoveryResponse(await recover(request))
                     except ReplicationError as error:

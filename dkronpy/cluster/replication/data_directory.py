@@ -92,9 +92,8 @@ class Membership(msgspec.Struct, frozen=True):
 
     def at_stage(self, stage: StoreStage, addresses: dict[str, str]) -> Membership:
         """Return the membership of a server that belongs to this cluster, but not to its etcd."""
-        return Membership(
-            stage, self.cluster, self.generation, addresses=addresses, address=self.address, newest=self.newest
-        )
+        identity = Membership(stage, self.cluster, self.generation, newest=self.newest)
+        return msgspec.structs.replace(identity, addresses=addresses, address=self.address)
 
     def after_recovery(self) -> Membership:
         """Return the membership of a server that continues this cluster alone, and supersedes all others."""
@@ -148,8 +147,7 @@ class DataDirectory:
         return f"unix:{quote(self.socket_path(ETCD_SOCKET_NAME), safe='/:')}"
 
     def socket_path(self, name: str) -> str:
-        """Return the path of a socket in etcd's directory. If the path is too long for a Unix socket, return an alias
-        below /proc/self/fd."""
+        """Return the path of a socket in etcd's directory, or an alias if the path is too long for a Unix socket."""
         path = (self.etcd / name).absolute()
         return str(path) if len(bytes(path)) <= _MAX_SOCKET_PATH_BYTES else f"/proc/self/fd/{self._descriptor}/{name}"
 

@@ -177,14 +177,14 @@ def why_others_may_run(view: ClusterView) -> str | None:
 
 def explain_missing_quorum(view: ClusterView) -> str:
     """Return why this member's etcd has no quorum, and how to fix that."""
-    if working := [member for member in view.members if member.has_quorum]:
-        return f"the store works on {join_names(working)}, but not here yet: if this lasts, check that each etcd-port is open"
+    if working := join_names([member for member in view.members if member.has_quorum]):
+        return f"the store works on {working}, but not here yet: if this lasts, check that each etcd-port is open"
     if _could_elect(view) or (find_potential_quorum(view) and _could_elect(_view_of_most_up_to_date(view))):
         return "the members of the store have no leader: if this lasts, check that each etcd-port is open"
     if reason := why_others_may_run(view):
         return f"this server has no majority in the store: {reason}"
-    if view.peers_without_progress:
-        return f"the store has no majority, and this server waits to hear how new the data of {join_names(view.peers_without_progress)} is"
+    if awaited := join_names(view.peers_without_progress):
+        return f"the store has no majority, and this server waits to hear how new the data of {awaited} is"
     capable = {member.name for member in _capable_voters(view)}
     answering = {server.name for server in view.others}
     missing = [name for name in view.me.voters if name not in capable]
@@ -193,9 +193,9 @@ def explain_missing_quorum(view: ClusterView) -> str:
     best = pick_most_up_to_date(view.members).name
     recover = f"run dkron cluster recover on {best}" + (", which has the newest data" if view.members[1:] else "")
     fix = f"start {', '.join(down)} again; if that is impossible, {recover}" if down else recover
-    if deadlocked := find_potential_quorum(view):
+    if deadlocked := join_names(find_potential_quorum(view)):
         return (
-            f"{join_names(deadlocked)} reach each other, but can't elect a leader for the store, probably because their "
+            f"{deadlocked} reach each other, but can't elect a leader for the store, probably because their "
             f"addresses have changed or disks have gone back in time: {fix}"
         )
     return f"the store has no majority without {', '.join(missing)}{running}: {fix}"
@@ -210,10 +210,8 @@ def why_recovery_is_needless(view: ClusterView, *, snapshot: bool) -> str | None
     working = [server for server in own if server.has_quorum and not server.is_obsolete]
     working += [server for server in rules.find_recovered_servers(me, view.others) if server not in working]
     if working and not snapshot:
-        return (
-            f"the store works on {join_names(working)}, so there is nothing to recover; to get rid of a lost server, use "
-            "dkron cluster remove"
-        )
+        fix = "to get rid of a lost server, use dkron cluster remove"
+        return f"the store works on {join_names(working)}, so there is nothing to recover; {fix}"
     return None
 
 
@@ -224,13 +222,10 @@ def why_recovery_is_harmful(view: ClusterView, *, snapshot: bool) -> str | None:
     if snapshot or view.me.has_quorum or view.me.stage is not StoreStage.MEMBER:
         return None
     if _could_elect(view):
-        return (
-            f"{join_names(_capable_voters(view))} run, and are a majority: wait, or check that each etcd-port is open"
-        )
-    if view.peers_without_progress:
-        return (
-            f"{join_names(view.peers_without_progress)} may have newer data than {view.me.name}: try again in a moment"
-        )
+        voters = join_names(_capable_voters(view))
+        return f"{voters} run, and are a majority: wait, or check that each etcd-port is open"
+    if awaited := join_names(view.peers_without_progress):
+        return f"{awaited} may have newer data than {view.me.name}: try again in a moment"
     if _revision(best := pick_most_up_to_date(view.members)) > _revision(view.me):
         return f"{best.name} has newer data than {view.me.name}: run dkron cluster recover on {best.name}"
     return None

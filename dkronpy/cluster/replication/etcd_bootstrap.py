@@ -6,6 +6,7 @@ import logging
 import time
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
@@ -24,42 +25,38 @@ log = logging.getLogger(__name__)
 PROGRESS_LOG_INTERVAL_SECONDS: Final = 3.0
 
 
+@dataclass(eq=False, repr=False)
 class EtcdBootstrap:
     """Starts the first etcd member and copies the store into it, while the server keeps scheduling jobs."""
 
-    def __init__(
-        self, context: ReplicationContext, history: ReplicatedHistory | None, on_moved_to_etcd: Callable[[], None]
-    ) -> None:
-        self._context = context
-        self._history = history
-        self._on_moved_to_etcd = on_moved_to_etcd
-        self.is_requested = False
-        """Whether a server waits for this one to start an etcd."""
-        self._failure = ""
-        self._progress = ""
-        """A suffix for messages that says how many records have been copied."""
+    _context: ReplicationContext
+    _history: ReplicatedHistory | None
+    _on_moved_to_etcd: Callable[[], None]
+    is_requested: bool = False
+    """Whether a server waits for this one to start an etcd."""
+    _failure: str = ""
+    _progress: str = ""
+    """A suffix for messages that says how many records have been copied."""
 
     def handle_join_request(self) -> MembershipDenied | RetryLater:
         """Request the move, and tell the joining server to retry. If the last attempt has failed, report that once."""
-        context = self._context
         if failure := self._failure:
             self._failure = ""
-            return MembershipDenied(f"{context.name} can't share its store: {failure}")
+            return MembershipDenied(f"{self._context.name} can't share its store: {failure}")
         self.is_requested = True
-        context.wake()
-        return RetryLater(f"{context.name} moves its store to etcd{self._progress}")
+        self._context.wake()
+        return RetryLater(f"{self._context.name} moves its store to etcd{self._progress}")
 
     async def attempt(self) -> None:
         """Try to move the store. If that fails before the new membership is saved, the server keeps using SQLite."""
-        context = self._context
         try:
             await self._move_to_etcd()
         except (ReplicationError, StoreError, HistoryError, OSError) as error:
-            if context.membership.stage is not StoreStage.ALONE:
+            if self._context.membership.stage is not StoreStage.ALONE:
                 raise
             log.error("another server can't join: %s", error)
             self._failure = str(error)
-            await context.etcd.stop(kill=True)
+            await self._context.etcd.stop(kill=True)
             if self._history is not None:
                 await self._history.continue_alone()
         finally:
@@ -69,17 +66,15 @@ class EtcdBootstrap:
     async def _move_to_etcd(self) -> None:
         """Move the store to a new etcd, of which this server is the only member."""
         context = self._context
-        etcd = self._context.etcd
-        program = await etcd.select_program(Membership())
-        await etcd.prepare()
+        program = await context.etcd.select_program(Membership())
+        await context.etcd.prepare()
         log.info("another server asks to join: moving the store to etcd %s", program.version)
         context.directory.set_etcd_data_aside()
-        cluster = context.membership.cluster
-        generation = context.membership.generation
-        membership = Membership(StoreStage.MEMBER, cluster, generation, era=new_id(), version=program.version)
-        await etcd.start(program, membership, new=True)
-        await etcd.wait_until_leader()
-        members = await etcd.client.list_members(linearizable=True)
+        former = context.membership
+        membership = Membership(StoreStage.MEMBER, former.cluster, former.generation, new_id(), version=program.version)
+        await context.etcd.start(program, membership, new=True)
+        await context.etcd.wait_until_leader()
+        members = await context.etcd.client.list_members(linearizable=True)
         reported_at = time.monotonic()
 
         def report_progress(copied: int) -> None:
@@ -90,7 +85,7 @@ class EtcdBootstrap:
                 log.info("moving the store to etcd%s", self._progress)
 
         async with AsyncExitStack() as undo:
-            store = await etcd.client.open_store()
+            store = await context.etcd.client.open_store()
             undo.push_async_callback(store.close)
             async with context.store.copy_to(store, context.mirror.keys.moved_marker, report_progress) as copy:
                 # Commits are blocked in here. The mirror, the store's copy in memory, must have seen the last one
@@ -109,15 +104,13 @@ class EtcdBootstrap:
     def _switch_to(self, store: Store, copy: StoreCopy) -> Store | None:
         """Use the copy from now on, and return the original store. The mirror is not reloaded and the leader is not
         elected again: with 100,000 jobs, that would delay runs by 10 s."""
-        context = self._context
         mirror = self._context.mirror
         keys = self._context.mirror.keys
-        base = revision_offset(context.membership)
-        previous_store = context.store.set_backend(store, base)
-        context.store.carry_over_guards(
-            [guard_unchanged(keys.epoch(), mirror.epoch), guard_unchanged(keys.cursor(), mirror.cursor)], copy
-        )
+        base = revision_offset(self._context.membership)
+        previous_store = self._context.store.set_backend(store, base)
+        guards = [guard_unchanged(keys.epoch(), mirror.epoch), guard_unchanged(keys.cursor(), mirror.cursor)]
+        self._context.store.carry_over_guards(guards, copy)
         mirror.renumber(lambda key: base + copy.revisions[key], base + max(copy.revisions.values()))
-        context.warnings.clear()
+        self._context.warnings.clear()
         self._on_moved_to_etcd()
         return previous_store

@@ -28,31 +28,20 @@ class StoreGauges(Collector):
         me = view.me
         if view.failure_tolerance is None:
             return
-        healthy = GaugeMetricFamily(
-            "dkron_store_member_healthy", "1 if this member of the store votes and has no fault.", labels=("node",)
-        )
+        help_text = "1 if this member of the store votes and has no fault."
+        healthy = GaugeMetricFamily("dkron_store_member_healthy", help_text, labels=("node",))
         failing = {*view.absent_voters, *(member.name for member in view.unhealthy_voters)}
         for name in me.voters:
             healthy.add_metric((name,), name not in failing)
         yield healthy
-        yield GaugeMetricFamily(
-            "dkron_store_failure_tolerance",
-            "How many more servers may fail; negative without a majority.",
-            value=view.failure_tolerance,
-        )
-        yield GaugeMetricFamily(
-            "dkron_store_quota_bytes", "The size at which etcd rejects writes.", value=self._quota_bytes
-        )
+        help_text = "How many more servers may fail; negative without a majority."
+        yield GaugeMetricFamily("dkron_store_failure_tolerance", help_text, view.failure_tolerance)
+        yield GaugeMetricFamily("dkron_store_quota_bytes", "The size at which etcd rejects writes.", self._quota_bytes)
         if me.etcd is not None:
-            yield GaugeMetricFamily("dkron_store_size_bytes", "The size of this server's etcd.", value=me.etcd.size)
+            yield GaugeMetricFamily("dkron_store_size_bytes", "The size of this server's etcd.", me.etcd.size)
         if me.has_quorum:
-            yield GaugeMetricFamily(
-                "dkron_store_lag_seconds",
-                "Time since this server's etcd last had everything that the majority has.",
-                value=me.lag,
-            )
-        yield GaugeMetricFamily(
-            "dkron_store_snapshot_age_seconds",
-            "The age of this server's newest snapshot; without one, the time since the server started.",
-            value=max(self._now() - (me.snapshot or me.started), 0) / SECOND,
-        )
+            help_text = "Time since this server's etcd last had everything that the majority has."
+            yield GaugeMetricFamily("dkron_store_lag_seconds", help_text, me.lag)
+        help_text = "The age of this server's newest snapshot; without one, the time since the server started."
+        age = max(self._now() - (me.snapshot or me.started), 0)
+        yield GaugeMetricFamily("dkron_store_snapshot_age_seconds", help_text, age / SECOND)

@@ -17,7 +17,13 @@ from dkronpy.cluster.replication.context import (
     common_settings,
 )
 from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
-from dkronpy.cluster.replication.peer_probe import MembershipDenied, MembershipGranted, MembershipRequest, RetryLater
+from dkronpy.cluster.replication.peer_probe import (
+    MembershipDenied,
+    MembershipGranted,
+    MembershipRequest,
+    PeerResponse,
+    RetryLater,
+)
 from dkronpy.cluster.replication.peer_search import MAX_DISCOVERY_SECONDS
 from dkronpy.runner.spool import replace_file
 
@@ -35,13 +41,13 @@ async def join_existing_store(context: ReplicationContext, get_join_error: Calla
     # A server with a job directory runs its jobs as soon as it has a store. If it replaces a member of an existing
     # cluster, that cluster must get the time to find it first.
     discoverable_until = time.monotonic() + (0 if context.settings.job_dir is None else MAX_DISCOVERY_SECONDS)
-    first_join_deadline = fast_poll_until + max(
-        (lookup.timeout_seconds for lookup in context.settings.lookups), default=0
-    )
+    lookup_seconds = max((lookup.timeout_seconds for lookup in context.settings.lookups), default=0)
+    first_join_deadline = fast_poll_until + lookup_seconds
     while True:
         join_error = get_join_error()
         others = await context.probe_all_servers()
         target = rules.pick_join_target(context.me, others)
+        awaits_first_join = join_error is None and context.me.joins and time.monotonic() < first_join_deadline
         if target is not None:
             _remember_cluster(context, target)
             problem = await _request_membership(context, target)
@@ -49,20 +55,15 @@ async def join_existing_store(context: ReplicationContext, get_join_error: Calla
             raise ReplicationError(f"this server can't join: {join_error}; check the address and --encrypt")
         elif refusal_reasons := context.view().refusal_reasons:
             problem = diagnostics.describe_refusals(refusal_reasons)
-        elif (
-            join_error is None and context.me.joins and time.monotonic() < first_join_deadline
-        ) or time.monotonic() < discoverable_until:
+        elif awaits_first_join or time.monotonic() < discoverable_until:
             problem = "looks for other servers"
         else:
             problem = rules.why_wait(context.me, others, context.probe.unresponsive, context.settings.bootstrap_expect)
         if problem is None:
             return target is not None
         context.set_problem(problem)
-        await context.sleep(
-            FAST_POLL_INTERVAL_SECONDS
-            if target is not None or time.monotonic() < fast_poll_until
-            else POLL_INTERVAL_SECONDS / 2
-        )
+        is_urgent = target is not None or time.monotonic() < fast_poll_until
+        await context.sleep(FAST_POLL_INTERVAL_SECONDS if is_urgent else POLL_INTERVAL_SECONDS / 2)
 
 
 def _remember_cluster(context: ReplicationContext, target: rules.PeerStatus) -> None:
@@ -76,12 +77,11 @@ async def _request_membership(context: ReplicationContext, target: rules.PeerSta
     """Ask the target to add this server to etcd. Return None on success, or else the reason to try again."""
     if target.stage is StoreStage.OUTSIDE:
         raise ReplicationError(rules.describe_store_conflict(target, context.me))
-    settings = context.settings
     program = await context.etcd.select_program(Membership(version=target.version))
     await context.etcd.prepare()
-    request = MembershipRequest(
-        context.name, context.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings)
-    )
+    address = context.settings.advertise_rpc_addr
+    settings = common_settings(context.settings)
+    request = MembershipRequest(context.name, context.etcd.url, address, program.version, settings)
     match await context.probe.request(target.name, request):
         case MembershipGranted(membership, store_key):
             if store_key:
@@ -97,9 +97,7 @@ async def _request_membership(context: ReplicationContext, target: rules.PeerSta
             return reply.reason if isinstance(reply, RetryLater) else f"{target.name} gives no seat"
 
 
-def validate_join_request(
-    context: ReplicationContext, request: MembershipRequest
-) -> MembershipDenied | RetryLater | None:
+def validate_join_request(context: ReplicationContext, request: MembershipRequest) -> PeerResponse | None:
     """Return a rejection if the joining server has conflicting settings or is unknown to gossip, or else None."""
     for key, own in common_settings(context.settings).items():
         if (theirs := request.settings.get(key)) != own:

@@ -40,11 +40,9 @@ RETRY_DELAY_SECONDS: Final = 5.0
 class EtcdMaintenance:
     """Runs the maintenance tasks while etcd has a quorum. `proxy` returns the URL of the proxy that etcd should use."""
 
-    def __init__(
-        self, context: ReplicationContext, membership_manager: MembershipManager, proxy: Callable[[], str]
-    ) -> None:
+    def __init__(self, context: ReplicationContext, manager: MembershipManager, proxy: Callable[[], str]) -> None:
         self._context = context
-        self._membership_manager = membership_manager
+        self._membership_manager = manager
         self._proxy = proxy
         self._quota = context.settings.etcd_quota
         self._revisions = deque[tuple[float, int]](maxlen=1000)
@@ -62,34 +60,29 @@ class EtcdMaintenance:
         }
         async with asyncio.TaskGroup() as group:
             for description, task in tasks.items():
-                start_critical_task(
-                    group,
-                    run_periodically(partial(self._attempt, description, task), POLL_INTERVAL_SECONDS, wait_first=True),
-                    description,
-                )
+                attempt = partial(self._attempt, description, task)
+                repetition = run_periodically(attempt, POLL_INTERVAL_SECONDS, wait_first=True)
+                start_critical_task(group, repetition, description)
 
     async def _attempt(self, description: str, task: Callable[[rules.EtcdState], Awaitable[None]]) -> None:
-        context = self._context
-        if context.etcd_state is not None and context.etcd_state.quorum:
+        if self._context.etcd_state is not None and self._context.etcd_state.quorum:
             try:
-                await task(context.etcd_state)
+                await task(self._context.etcd_state)
             except (StoreError, ReplicationError, OSError) as error:
-                context.set_warning(description, f"can't {description}: {error}")
+                self._context.set_warning(description, f"can't {description}: {error}")
                 await asyncio.sleep(RETRY_DELAY_SECONDS)
             else:
-                context.set_warning(description, "")
+                self._context.set_warning(description, "")
 
     def _is_coordinator(self) -> bool:
-        """Return whether this server does the cluster-wide tasks, which fall to the working member with the first
-        name."""
+        """Return whether this server does the cluster-wide tasks, as the working member with the first name."""
         return all(self._context.name < peer.name for peer in self._context.peers if peer.has_quorum)
 
     async def _compact(self, state: rules.EtcdState) -> None:
         now = time.monotonic()
         self._revisions.append((now, state.revision))
-        retention = (
-            LOW_SPACE_RETENTION_SECONDS if rules.is_short_of_space(state, self._quota) else REVISION_RETENTION_SECONDS
-        )
+        is_short_of_space = rules.is_short_of_space(state, self._quota)
+        retention = LOW_SPACE_RETENTION_SECONDS if is_short_of_space else REVISION_RETENTION_SECONDS
         old = [revision for at, revision in self._revisions if at <= now - retention]
         if old and now - self._compacted_at >= retention and self._is_coordinator():
             await self._context.etcd.client.compact(old[-1])
@@ -124,30 +117,27 @@ class EtcdMaintenance:
 
     async def _record_working_version(self) -> None:
         """Remember that the running version works with this member's data, and keep its program."""
-        context = self._context
         etcd = self._context.etcd
         version = etcd.process.version
-        if version != context.membership.proven:
+        if version != self._context.membership.proven:
             await etcd.client.linearizable_revision()  # etcd may follow a leader before it has applied its log
             if etcd.process.version != version:
                 return
-            context.try_save_membership(replace(context.membership, proven=version))
+            self._context.try_save_membership(replace(self._context.membership, proven=version))
         await etcd.save_fallback_program()
 
     async def _is_restart_due(self) -> bool:
         """Return whether etcd needs a restart. An upgrade waits while a voter is absent, because the new version may be
         what broke that voter."""
         context = self._context
-        etcd = self._context.etcd
-        program, warning = await etcd.select_program_with_warning(context.membership)
+        program, warning = await context.etcd.select_program_with_warning(context.membership)
         context.set_warning("etcd's version", warning)
         if rules.find_absent_voters(context.membership, context.members):
-            return etcd.has_outdated_options(self._proxy())
-        return etcd.is_outdated(program, self._proxy())
+            return context.etcd.has_outdated_options(self._proxy())
+        return context.etcd.is_outdated(program, self._proxy())
 
     async def _restart(self, state: rules.EtcdState) -> None:
         context = self._context
-        etcd = self._context.etcd
         if state.leads:
             await asyncio.sleep(2 * POLL_INTERVAL_SECONDS)  # Let the followers queue for the lock first.
         async with context.maintenance_lock():
@@ -155,9 +145,10 @@ class EtcdMaintenance:
                 return
             log.info("restarting etcd, because its version, its keys or its options have changed")
             await self._membership_manager.transfer_etcd_leadership()
-            await etcd.stop(kill=True)  # A graceful stop would wait for this server's watches
+            await context.etcd.stop(kill=True)  # A graceful stop would wait for this server's watches
             # The supervisor starts etcd again. The lock is held until then, so that no peer stops meanwhile.
-            context.etcd_state, deadline = None, time.monotonic() + MAX_MEMBER_WAIT_SECONDS
+            context.etcd_state = None
+            deadline = time.monotonic() + MAX_MEMBER_WAIT_SECONDS
             while not context.has_quorum and time.monotonic() < deadline:  # noqa: ASYNC110
                 await asyncio.sleep(FAST_POLL_INTERVAL_SECONDS)
 

@@ -13,20 +13,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.cluster.replication import consistency, diagnostics, rules
+from dkronpy.cluster.replication import consistency, diagnostics, peer_probe, rules
 from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import MEMBER_MISMATCH_MESSAGE, MEMBER_REMOVED_MESSAGE
 from dkronpy.cluster.replication.etcd.redirect_proxy import RedirectProxy
 from dkronpy.cluster.replication.maintenance import EtcdMaintenance
 from dkronpy.cluster.replication.membership_manager import MembershipManager
-from dkronpy.cluster.replication.peer_probe import (
-    MembershipCheck,
-    MembershipDenied,
-    NotAMember,
-    PeerResponse,
-    RetryLater,
-)
 from dkronpy.cluster.replication.snapshots import read_progress_from_disk
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Store, StoreUnavailableError
@@ -68,26 +61,20 @@ class MemberSupervisor:
         self._next_start = 0.0
 
     async def run(self) -> str:
-        """Run until this server has to rejoin the cluster, and return why. Raises ReplicationError if it may not
-        rejoin."""
+        """Run until this server has to rejoin the cluster, and return why. Raises ReplicationError if it may not."""
         context = self._context
         try:
             async with asyncio.TaskGroup() as group:
                 maintenance = EtcdMaintenance(context, self._membership_manager, lambda: self._proxy.url)
-                tasks = [
-                    start_critical_task(group, maintenance.run(), "the upkeep of etcd"),
-                    start_critical_task(
-                        group, consistency.compare_periodically(context), "the comparison of the members"
-                    ),
-                ]
+                comparison = consistency.compare_periodically(context)
+                maintaining = start_critical_task(group, maintenance.run(), "the maintenance of etcd")
+                comparing = start_critical_task(group, comparison, "the comparison of the members")
                 while (reason := await self._step()) is None:
-                    waiting = (
-                        not (context.has_quorum and context.store.has_backend)
-                        and time.monotonic() - self._last_quorum_at < _FAST_POLL_PERIOD_SECONDS
-                    )
+                    has_store = context.has_quorum and context.store.has_backend
+                    waiting = not has_store and time.monotonic() - self._last_quorum_at < _FAST_POLL_PERIOD_SECONDS
                     await context.sleep(FAST_POLL_INTERVAL_SECONDS if waiting else POLL_INTERVAL_SECONDS)
-                for task in tasks:
-                    task.cancel()
+                maintaining.cancel()
+                comparing.cancel()
         finally:
             context.etcd_error = ""
             context.progress_on_disk = None
@@ -99,9 +86,8 @@ class MemberSupervisor:
     async def _step(self) -> str | None:
         context = self._context
         voters = context.membership.voters
-        await asyncio.gather(
-            self._poll_etcd(), context.probe.refresh() if context.has_quorum else context.probe_all_servers()
-        )
+        probing = context.probe.refresh() if context.has_quorum else context.probe_all_servers()
+        await asyncio.gather(self._poll_etcd(), probing)
         self._on_status_changed()
         if reason := rules.why_discard_store(context.me, context.probe.others):
             return reason
@@ -132,22 +118,20 @@ class MemberSupervisor:
 
     async def _keep_running(self) -> None:
         context = self._context
-        etcd = self._context.etcd
         now = time.monotonic()
-        if etcd.process.is_running:
+        if context.etcd.process.is_running:
             return
         try:
-            if etcd.process.has_crashed():
+            if context.etcd.process.has_crashed():
                 self._crashes += 1
-                self._next_start = now + min(
-                    FAST_POLL_INTERVAL_SECONDS * (4 ** min(self._crashes - 1, 9) - 1), _MAX_RESTART_DELAY_SECONDS
-                )
-                context.etcd_error = f"etcd has ended: {etcd.process.why_ended()}"
+                # The first restart is immediate. After that, the delay grows about fourfold with each crash.
+                delay = FAST_POLL_INTERVAL_SECONDS * (4 ** min(self._crashes - 1, 9) - 1)
+                self._next_start = now + min(delay, _MAX_RESTART_DELAY_SECONDS)
+                context.etcd_error = f"etcd has ended: {context.etcd.process.why_ended()}"
                 log.log(logging.WARNING if self._crashes == 1 else logging.DEBUG, "%s", context.etcd_error)
             if now >= self._next_start and (self._joining or context.directory.has_etcd_data()):
-                await etcd.start(
-                    await etcd.select_program(context.membership), context.membership, proxy=self._proxy.url
-                )
+                program = await context.etcd.select_program(context.membership)
+                await context.etcd.start(program, context.membership, proxy=self._proxy.url)
         except (ReplicationError, OSError) as error:
             context.etcd_error = f"can't start etcd: {error}"
 
@@ -168,11 +152,8 @@ class MemberSupervisor:
             self._proxy.retire()
         if not context.store.has_backend:
             unresponsive = {*context.membership.voters} - {member.name for member in context.members}
-            if (
-                unresponsive
-                and not any(peer.serving for peer in context.peers)
-                and time.monotonic() - self._started_at < STARTUP_PEER_WAIT_SECONDS
-            ):
+            is_starting = time.monotonic() - self._started_at < STARTUP_PEER_WAIT_SECONDS
+            if unresponsive and is_starting and not any(peer.serving for peer in context.peers):
                 context.set_problem(f"waits for an answer from {', '.join(sorted(unresponsive))}")
                 return None
             await consistency.compare_with_peers(context)
@@ -204,18 +185,18 @@ class MemberSupervisor:
         if self._joining and self._crashes >= MAX_CRASHES_WHILE_JOINING:
             if MEMBER_MISMATCH_MESSAGE in context.etcd_error:  # The members have changed, or a peer's list is outdated.
                 return "its etcd has found other members than it expected"
-            raise ReplicationError(
-                f"this server can't join: {context.etcd_error}; check that each server's etcd-port is open"
-            )
+            fix = "check that each server's etcd-port is open"
+            raise ReplicationError(f"this server can't join: {context.etcd_error}; {fix}")
         if not (self._joining or context.directory.has_etcd_data()):
             return "the data of this server's etcd is gone"
         if (working_peer := next((peer for peer in context.peers if peer.has_quorum), None)) is not None:
-            reply = await context.probe.request(
-                working_peer.name, MembershipCheck(context.membership.seat, ready=context.etcd_state is not None)
-            )
+            check = peer_probe.MembershipCheck(context.membership.seat, ready=context.etcd_state is not None)
+            reply = await context.probe.request(working_peer.name, check)
             if reason := self._why_membership_lost(reply) or await self._why_damaged():
                 return reason
-            context.set_problem(context.etcd_error or (reply.reason if isinstance(reply, RetryLater) else ""))
+            context.set_problem(
+                context.etcd_error or (reply.reason if isinstance(reply, peer_probe.RetryLater) else "")
+            )
         else:
             await self._report_missing_quorum()
         if rules.needs_redirect_proxy(context.me, context.probe.others, context.membership):
@@ -225,22 +206,22 @@ class MemberSupervisor:
             await self._restart_if_outdated()
         return None
 
-    def _why_membership_lost(self, reply: PeerResponse) -> str | None:
+    def _why_membership_lost(self, reply: peer_probe.PeerResponse) -> str | None:
         """Return why this server has to rejoin, given a peer's response to a membership check. Raises ReplicationError
         if the server may not rejoin."""
         context = self._context
         match reply:
-            case NotAMember() if not context.membership.settled:
+            case peer_probe.NotAMember() if not context.membership.settled:
                 return "this server has no seat in the store"
-            case NotAMember(urls) if urls.get(context.name) == context.etcd.url:
+            case peer_probe.NotAMember(urls) if urls.get(context.name) == context.etcd.url:
                 return "this server has joined again since its data was written, so its disk has gone back in time"
-            case NotAMember():
+            case peer_probe.NotAMember():
                 raise ReplicationError(
                     f"{context.name} was removed from the cluster, another machine has taken its place, or the other "
                     "servers' disks are from before it joined (then keep a copy of its data directory, which has what "
                     f"they have lost): to add this machine again, delete {context.directory.etcd_data}"
                 )
-            case MembershipDenied(reason):
+            case peer_probe.MembershipDenied(reason):
                 raise ReplicationError(f"this server can't join: {reason}")
             case _:
                 return None
@@ -250,10 +231,8 @@ class MemberSupervisor:
         context = self._context
         if self._joining or self._crashes < CRASHES_UNTIL_REPAIR or context.etcd.process.is_running:
             return None
-        if (
-            not rules.has_quorum_without(context.name, context.membership, context.members)
-            or context.etcd.process.is_disk_full()
-        ):
+        is_dispensable = rules.has_quorum_without(context.name, context.membership, context.members)
+        if not is_dispensable or context.etcd.process.is_disk_full():
             return None
         try:
             await context.etcd.rule_out_program(context.membership)
@@ -266,27 +245,22 @@ class MemberSupervisor:
     async def _report_missing_quorum(self) -> None:
         """Report that no reachable member has a quorum, and read how recent this server's data is for a recovery."""
         context = self._context
-        is_overdue = (
-            time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS
-        )  # by now, etcd has applied its log to its file
-        if is_overdue and context.progress_on_disk is None:
-            context.progress_on_disk = await read_progress_from_disk(context.directory, Keys(context.settings.keyspace))
-        problem = (
-            diagnostics.explain_missing_quorum(context.view())
-            if is_overdue
-            else "the members of the store have no leader"
-        )
+        problem = "the members of the store have no leader"
+        if time.monotonic() - self._last_quorum_at > ELECTION_GRACE_SECONDS:
+            if context.progress_on_disk is None:  # By now, etcd has applied its log to its file.
+                keys = Keys(context.settings.keyspace)
+                context.progress_on_disk = await read_progress_from_disk(context.directory, keys)
+            problem = diagnostics.explain_missing_quorum(context.view())
         context.set_problem("; ".join(filter(None, (context.etcd_error, problem))))
 
     async def _restart_if_outdated(self) -> None:
         """Stop an etcd whose version or options are outdated; the next step starts it again. Without a quorum, the
         maintenance lock is not needed."""
-        context = self._context
         etcd = self._context.etcd
         try:
-            program = await etcd.select_program(context.membership)
+            program = await etcd.select_program(self._context.membership)
         except ReplicationError as error:
-            context.etcd_error = str(error)
+            self._context.etcd_error = str(error)
         else:
             if etcd.process.is_running and etcd.is_outdated(program, self._proxy.url):
                 await etcd.stop(kill=True)

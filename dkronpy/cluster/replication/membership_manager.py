@@ -12,19 +12,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.cluster.replication import rules
+from dkronpy.cluster.replication import peer_probe, rules
 from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.data_directory import EtcdMember, ReplicationError
 from dkronpy.cluster.replication.etcd import versions
-from dkronpy.cluster.replication.peer_probe import (
-    MembershipCheck,
-    MembershipDenied,
-    MembershipGranted,
-    MembershipRequest,
-    NotAMember,
-    PeerResponse,
-    RetryLater,
-)
+from dkronpy.cluster.replication.peer_probe import MembershipDenied, PeerResponse, RetryLater
 from dkronpy.storage.store.contract import OutcomeUnknownError, StoreUnavailableError
 from dkronpy.util.net.sockets import probe_connection
 
@@ -43,17 +35,17 @@ class MembershipManager:
     async def refresh(self, *, linearizable: bool = False) -> Sequence[EtcdMember]:
         """Return etcd's members, and remember what a restart needs to know about them."""
         context = self._context
-        etcd_members = await context.etcd.client.list_members(linearizable=linearizable)
-        names = {etcd_member.name for etcd_member in etcd_members}
+        members = await context.etcd.client.list_members(linearizable=linearizable)
+        names = {member.name for member in members}
         known = context.membership.addresses | context.probe.addresses
-        seen_versions = [member.etcd.version for member in context.members if member.etcd is not None]
+        seen_versions = [server.etcd.version for server in context.members if server.etcd is not None]
         # An absent member may still run the oldest version that was seen before.
         if rules.find_absent_voters(context.membership, context.members):
             seen_versions.append(context.membership.version)
         addresses = {name: address for name, address in known.items() if name in names}
         version = versions.oldest_version(seen_versions) or context.membership.version
-        context.save_membership(replace(context.membership, seats=etcd_members, addresses=addresses, version=version))
-        return etcd_members
+        context.save_membership(replace(context.membership, seats=members, addresses=addresses, version=version))
+        return members
 
     async def _fetch_current_members(self) -> Sequence[EtcdMember]:
         await self._context.probe_all_servers()
@@ -61,68 +53,58 @@ class MembershipManager:
 
     # ---- joining
 
-    async def admit(self, request: MembershipRequest) -> PeerResponse:
+    async def admit(self, request: peer_probe.MembershipRequest) -> PeerResponse:
         """Add the requesting server as a learner. An existing member with the same name is replaced."""
         context = self._context
-        client = self._context.etcd.client
         async with self._change_lock:
-            etcd_members = await self._fetch_current_members()
+            members = await self._fetch_current_members()
             if problem := versions.why_incompatible(request.version, context.membership.version):
                 return MembershipDenied(problem)
             name_by_url = {server.url: server.name for server in context.probe.others}
-            for etcd_member in etcd_members:
-                if not etcd_member.voter and name_by_url.get(etcd_member.url, request.name) != request.name:
-                    return RetryLater(f"{name_by_url[etcd_member.url]} joins first")
-                if etcd_member.voter and etcd_member.name != request.name and etcd_member.url == request.url:
-                    if etcd_member.name in [member.name for member in context.members]:
-                        return RetryLater(f"{etcd_member.name} had this server's address until now")
+            for member in members:
+                if not member.voter and name_by_url.get(member.url, request.name) != request.name:
+                    return RetryLater(f"{name_by_url[member.url]} joins first")
+                if member.voter and member.name != request.name and member.url == request.url:
+                    if member.name in [server.name for server in context.members]:
+                        return RetryLater(f"{member.name} had this server's address until now")
                     return MembershipDenied(
-                        f"the address {etcd_member.url} belongs to {etcd_member.name}: take its place with "
-                        f"--node-name {etcd_member.name}, or remove it first with "
-                        f"dkron cluster remove {etcd_member.name}"
+                        f"the address {member.url} belongs to {member.name}: take its place with "
+                        f"--node-name {member.name}, or remove it first with dkron cluster remove {member.name}"
                     )
-            for etcd_member in etcd_members:
-                if etcd_member.voter and etcd_member.name == request.name:
-                    if not rules.has_quorum_without(etcd_member.name, context.membership, context.members):
-                        return RetryLater(f"the other servers need the earlier {etcd_member.name} for their majority")
-                    log.warning(
-                        "%s has no data: it takes the place of the earlier server of that name", etcd_member.name
-                    )
-                    await client.remove(etcd_member)
-                elif not etcd_member.voter:  # left over from an attempt to join
-                    await client.remove(etcd_member)
-            etcd_members = await client.add_learner(request.url)
+            for member in members:
+                if member.voter and member.name == request.name:
+                    if not rules.has_quorum_without(member.name, context.membership, context.members):
+                        return RetryLater(f"the other servers need the earlier {member.name} for their majority")
+                    log.warning("%s has no data: it takes the place of the earlier server of that name", member.name)
+                    await context.etcd.client.remove(member)
+                elif not member.voter:  # left over from an attempt to join
+                    await context.etcd.client.remove(member)
+            members = await context.etcd.client.add_learner(request.url)
         log.info("%s joins as a learner", request.name)
-        member_id = next(etcd_member.id for etcd_member in etcd_members if etcd_member.url == request.url)
+        new_id = next(member.id for member in members if member.url == request.url)
         addresses = context.membership.addresses | {context.name: context.settings.advertise_rpc_addr}
         addresses.pop(request.name, None)
         key = context.directory.store_key
-        return MembershipGranted(
-            replace(
-                context.membership, seat=member_id, settled=False, seats=etcd_members, addresses=addresses, proven=""
-            ),
-            key.read_text() if key.exists() else "",
-        )
+        granted = replace(context.membership, seat=new_id, settled=False, seats=members, addresses=addresses, proven="")
+        return peer_probe.MembershipGranted(granted, key.read_text() if key.exists() else "")
 
-    async def check_membership(self, request: MembershipCheck) -> PeerResponse:
+    async def check_membership(self, request: peer_probe.MembershipCheck) -> PeerResponse:
         """Answer whether a member still exists. Promote a learner to a voter once it is ready and reachable."""
         client = self._context.etcd.client
         async with self._change_lock:
-            etcd_members = await client.list_members(linearizable=True)
-            etcd_member = next((etcd_member for etcd_member in etcd_members if etcd_member.id == request.seat), None)
-            if etcd_member is None:
-                return NotAMember({etcd_member.name: etcd_member.url for etcd_member in etcd_members})
-            if etcd_member.voter or not request.ready:
-                return RetryLater(
-                    "this server's etcd is still catching up: if this lasts, check that each etcd-port is open"
-                )
-            if problem := await probe_connection(etcd_member.url):
-                await client.remove(etcd_member)
-                return MembershipDenied(
-                    f"{self._context.name} can't reach {etcd_member.url} ({problem}): open that port between servers"
-                )
-            await client.promote(etcd_member)
-        log.info("%s is a member of the store now", etcd_member.name)
+            members = await client.list_members(linearizable=True)
+            member = next((member for member in members if member.id == request.seat), None)
+            if member is None:
+                return peer_probe.NotAMember({member.name: member.url for member in members})
+            if member.voter or not request.ready:
+                fix = "if this lasts, check that each etcd-port is open"
+                return RetryLater(f"this server's etcd is still catching up: {fix}")
+            if problem := await probe_connection(member.url):
+                await client.remove(member)
+                fix = "open that port between servers"
+                return MembershipDenied(f"{self._context.name} can't reach {member.url} ({problem}): {fix}")
+            await client.promote(member)
+        log.info("%s is a member of the store now", member.name)
         self._context.wake()
         return RetryLater("this server has just got its vote")
 
@@ -132,33 +114,30 @@ class MembershipManager:
         """Remove a server that is gone, if it is a member. Raises ReplicationError and OutcomeUnknownError."""
         context = self._context
         async with self._change_lock:
-            etcd_member = next(
-                (etcd_member for etcd_member in await self._fetch_current_members() if etcd_member.name == name), None
-            )
-            if name in [member.name for member in context.members]:
+            member = next((member for member in await self._fetch_current_members() if member.name == name), None)
+            if name in [server.name for server in context.members]:
                 raise ReplicationError(f"{name} is running: stop it first, or use dkron leave --node {name}")
-            if etcd_member is None:
+            if member is None:
                 return
-            await self._remove_with_retries(etcd_member)
-            remaining = tuple(other for other in context.membership.seats if other.id != etcd_member.id)
+            await self._remove_with_retries(member)
+            remaining = tuple(other for other in context.membership.seats if other.id != member.id)
             context.try_save_membership(replace(context.membership, seats=remaining))
         log.warning("%s was removed from the cluster", name)
 
-    async def _remove_with_retries(self, etcd_member: EtcdMember) -> None:
+    async def _remove_with_retries(self, member: EtcdMember) -> None:
         """Remove a member. Each attempt first checks whether the member still exists, because etcd may report a failure
         and carry out the request later, for example during an election."""
         client = self._context.etcd.client
         deadline = time.monotonic() + REMOVAL_TIMEOUT_SECONDS
         while True:
             try:
-                if any(other.id == etcd_member.id for other in await client.list_members(linearizable=True)):
-                    await client.remove(etcd_member)
+                if any(other.id == member.id for other in await client.list_members(linearizable=True)):
+                    await client.remove(member)
                 return
             except StoreUnavailableError as error:
                 if time.monotonic() > deadline:
-                    raise OutcomeUnknownError(
-                        f"{error}; dkron cluster status shows whether {etcd_member.name} is gone"
-                    ) from error
+                    hint = f"dkron cluster status shows whether {member.name} is gone"
+                    raise OutcomeUnknownError(f"{error}; {hint}") from error
             await asyncio.sleep(FAST_POLL_INTERVAL_SECONDS)
 
     async def leave(self, *, permanently: bool) -> bool:
@@ -178,15 +157,13 @@ class MembershipManager:
         if not should_leave():
             return False
         async with context.maintenance_lock(), self._change_lock:
-            etcd_members = await self.refresh(linearizable=True)
+            members = await self.refresh(linearizable=True)
             if not should_leave():
                 return False
             # This is saved first, so that the next start rejoins instead of treating the removal as an operator's.
             context.save_membership(replace(context.membership, settled=False))
             await self.transfer_etcd_leadership()
-            await context.etcd.client.remove(
-                next(etcd_member for etcd_member in etcd_members if etcd_member.id == context.membership.seat)
-            )
+            await context.etcd.client.remove(next(member for member in members if member.id == context.membership.seat))
         log.info("gave up the seat in the store, so that the other servers keep their majority")
         return True
 
@@ -194,7 +171,7 @@ class MembershipManager:
         """If this member leads etcd, make a peer the leader, so that the peers need not wait for an election."""
         context = self._context
         working = {peer.name for peer in context.peers if peer.has_quorum}
-        successor = next((etcd_member for etcd_member in context.membership.seats if etcd_member.name in working), None)
+        successor = next((member for member in context.membership.seats if member.name in working), None)
         if successor is not None and (await context.etcd.client.fetch_state()).leads:
             await context.etcd.client.transfer_leadership(successor)
 
@@ -202,19 +179,15 @@ class MembershipManager:
 
     async def correct_addresses(self) -> None:
         """Update the URLs in etcd of the members whose addresses have changed."""
-        context = self._context
         client = self._context.etcd.client
-        urls = {member.name: member.url for member in context.members}
+        urls = {server.name: server.url for server in self._context.members}
         for name, url in urls.items():
-            etcd_members = context.membership.seats
-            etcd_member = next(
-                (etcd_member for etcd_member in etcd_members if etcd_member.name == name and etcd_member.url != url),
-                None,
-            )
-            if etcd_member is not None:
-                for earlier in etcd_members:
+            members = self._context.membership.seats
+            member = next((member for member in members if member.name == name and member.url != url), None)
+            if member is not None:
+                for earlier in members:
                     if earlier.url == url:  # no two members may have the same URL
                         await client.update_peer_url(earlier, f"unix://{earlier.id:x}:0")
-                await client.update_peer_url(etcd_member, url)
+                await client.update_peer_url(member, url)
                 log.info("the etcd of %s has moved to %s", name, url)
                 await self.refresh()

@@ -11,20 +11,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.cluster.replication.data_directory import Membership, StoreStage
-from dkronpy.storage.store.contract import (
-    CompactedError,
-    Delete,
-    Guard,
-    Operation,
-    Page,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreEntry,
-    StoreEvent,
-    StoreUnavailableError,
-    split_into_commits,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Page, Put, Store, StoreEntry, StoreEvent
 
 _MAX_REVISIONS_PER_STORE: Final = 1 << 40
 _MOVED_MESSAGE: Final = "the store has moved"
@@ -61,8 +49,7 @@ class MovableStore(Store):
         return self._store is not None
 
     def set_backend(self, store: Store | None, offset: int = 0) -> Store | None:
-        """Switch to an open store, whose revisions get `offset` added. Return the previous store for the caller to
-        close."""
+        """Switch to an open store, whose revisions get `offset` added. Return the previous store, still open."""
         previous = self._store
         self._store = store
         self._offset = offset
@@ -74,11 +61,8 @@ class MovableStore(Store):
         return previous
 
     def carry_over_guards(self, guards: Iterable[Guard], copy: StoreCopy) -> None:
-        """Keep guards from the previous backend valid in its copy until their keys change. Call this after
-        `set_backend`."""
-        self._carried_guards = {
-            guard: Guard(guard.key, copy.revisions[guard.key]) for guard in guards if guard.revision
-        }
+        """After `set_backend`, keep guards from the previous backend valid in its copy until their keys change."""
+        self._carried_guards = {old: Guard(old.key, copy.revisions[old.key]) for old in guards if old.revision}
 
     async def open(self) -> None:
         """Do nothing, because `set_backend` gets a store that is already open."""
@@ -106,20 +90,18 @@ class MovableStore(Store):
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[StoreEvent]]:
         store, offset = await self._current()
         if not 0 <= revision - offset < _MAX_REVISIONS_PER_STORE:
-            raise CompactedError(_MOVED_MESSAGE)
+            raise contract.CompactedError(_MOVED_MESSAGE)
         try:
             async for events in store.watch(prefix, revision - offset):
                 if store is not self._store:
                     break
-                yield (
-                    [StoreEvent(event.key, event.value, event.revision + offset) for event in events]
-                    if offset
-                    else events
-                )
-        except StoreUnavailableError:
+                if offset:
+                    events = [StoreEvent(event.key, event.value, event.revision + offset) for event in events]
+                yield events
+        except contract.StoreUnavailableError:
             if store is self._store or self._store is None:
                 raise
-        raise CompactedError(_MOVED_MESSAGE)
+        raise contract.CompactedError(_MOVED_MESSAGE)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         while not self._writable.is_set():
@@ -132,7 +114,7 @@ class MovableStore(Store):
     async def _current(self) -> tuple[Store, int]:
         await self._first_backend_set.wait()
         if self._store is None:
-            raise StoreUnavailableError("this server has no store until it has joined the other servers")
+            raise contract.StoreUnavailableError("this server has no store until it has joined the other servers")
         return self._store, self._offset
 
     @asynccontextmanager
@@ -159,15 +141,12 @@ class MovableStore(Store):
             changed.clear()
             revisions.update(await write_all(target, pairs))
 
-        page = await source.list("")
-        watch_task = asyncio.create_task(follow(page.revision))
+        # The watch starts before the listing, so it reports every change that the pages may miss.
+        watch_task = asyncio.create_task(follow((await source.list("", limit=1)).revision))
         try:
-            while True:
+            async for page in contract.list_pages(source, ""):
                 revisions.update(await write_all(target, [(entry.key, entry.value) for entry in page.entries]))
                 on_progress(len(revisions))
-                if not page.more:
-                    break
-                page = await source.list("", after=page.entries[-1].key)
             await copy_changes()
             self._writable.clear()
             # SQLite commits in order, so all others are before this one
@@ -184,7 +163,7 @@ class MovableStore(Store):
 
 async def write_all(store: Store, pairs: Iterable[tuple[str, bytes | None]]) -> dict[str, int]:
     """Put these values, and delete the keys with None. Return the revision of each key. Raises StoreError."""
-    commits = split_into_commits([Delete(key) if value is None else Put(key, value) for key, value in pairs])
+    commits = contract.split_into_commits([Delete(key) if value is None else Put(key, value) for key, value in pairs])
     outcomes = await asyncio.gather(*(store.commit([], batch) for batch in commits), return_exceptions=True)
     revisions: dict[str, int] = {}
     for batch, outcome in zip(commits, outcomes, strict=True):
@@ -202,5 +181,5 @@ def _subtract_offset(guard: Guard, offset: int) -> Guard:
     if guard.revision == 0:
         return guard
     if not 0 < guard.revision - offset < _MAX_REVISIONS_PER_STORE:
-        raise StoreConflictError(guard.key)
+        raise contract.StoreConflictError(guard.key)
     return Guard(guard.key, guard.revision - offset)

@@ -20,7 +20,7 @@ from dkronpy.core.model.nodes.member import Member
 
 PATH: Final = "/lanes/store"
 STATUS_TIMEOUT_SECONDS: Final = 2.0
-MEMBERSHIP_TIMEOUT_SECONDS: Final = 20.0
+TIMEOUT_SECONDS: Final = 20.0
 
 # ---- The messages.
 
@@ -89,8 +89,7 @@ _ENDPOINT: Final = RpcEndpoint(PATH, PeerRequest, PeerResponse, max_frame_bytes=
 
 
 class PeerProbe:
-    """Sends requests to the other servers, and keeps their last status. `members` returns the nodes that gossip
-    knows."""
+    """Sends requests to the other servers, and keeps their last status. `members` returns gossip's nodes."""
 
     dialer: Dialer
     """The dialer has to be set before the first request."""
@@ -124,14 +123,10 @@ class PeerProbe:
 
     async def fetch_statuses(self, servers: Iterable[tuple[str, str]], timeout_seconds: float) -> list[PeerStatus]:
         """Return the status of each server, given as (name, RPC address), that answers in time."""
-        replies = await asyncio.gather(
-            *(self._request(name, address, PeerStatusRequest(), timeout_seconds) for name, address in servers)
-        )
-        return [reply.standing for reply in replies if isinstance(reply, PeerStatusResponse)]
+        requests = [self._request(name, address, PeerStatusRequest(), timeout_seconds) for name, address in servers]
+        return [reply.standing for reply in await asyncio.gather(*requests) if isinstance(reply, PeerStatusResponse)]
 
-    async def request(
-        self, name: str, request: PeerRequest, timeout_seconds: float = MEMBERSHIP_TIMEOUT_SECONDS
-    ) -> PeerResponse:
+    async def request(self, name: str, request: PeerRequest, timeout_seconds: float = TIMEOUT_SECONDS) -> PeerResponse:
         """Return the named server's response, or `RetryLater` if it doesn't answer."""
         return await self._request(name, self.addresses[name], request, timeout_seconds)
 

@@ -1,12 +1,11 @@
 """Actively searches for other servers. Gossip alone would find them late, and meanwhile they might lead a second
-cluster.
-
-Seeds are the addresses in the setting `retry-join`."""
+cluster. Seeds are the addresses in the setting `retry-join`."""
 
 from __future__ import annotations
 
 import asyncio
 import time
+from functools import partial
 from typing import Final
 
 from dkronpy.cluster.gossip.codec.messages import GossipAddress
@@ -28,19 +27,15 @@ _MAX_FORMER_NODES_CONTACTED: Final = 8
 
 
 async def probe_absent_members(context: ReplicationContext, gossip: Gossip) -> None:
-    """Keep probing the addresses of absent etcd members, and introduce every server that answers to gossip.
-
-    A machine that replaces the first server has no `retry-join` and knows nobody. Gossip only retries a failed node
-    every 30 s."""
+    """Keep probing the addresses of absent etcd members, and introduce every server that answers to gossip. A machine
+    that replaces the first server has no `retry-join`, and gossip only retries a failed node every 30 s."""
 
     async def probe() -> None:
         present = {peer.name for peer in context.peers}
         absent = {name: address for name, address in context.membership.addresses.items() if name not in present}
         servers = [*await context.probe.fetch_statuses(absent.items(), CONTACT_TIMEOUT_SECONDS), *context.probe.others]
         alive = context.probe.alive_addresses()
-        unconnected = {
-            server.gossip for server in servers if server.name not in alive or context.name not in server.sees
-        }
+        unconnected = {other.gossip for other in servers if other.name not in alive or context.name not in other.sees}
         await _join_addresses(gossip, [GossipAddress(*address) for address in unconnected if address is not None])
 
     await run_periodically(probe, PROBE_INTERVAL_SECONDS)
@@ -48,12 +43,8 @@ async def probe_absent_members(context: ReplicationContext, gossip: Gossip) -> N
 
 async def contact_seeds_periodically(context: ReplicationContext, gossip: Gossip) -> None:
     """Contact the seeds whenever this server has no usable store. `retry-join` itself stops at its first success."""
-    await run_periodically(
-        lambda: contact_seeds(gossip),
-        SEED_INTERVAL_SECONDS,
-        wait_first=True,
-        only_if=lambda: context.me.lacks_usable_store,
-    )
+    work = partial(contact_seeds, gossip)
+    await run_periodically(work, SEED_INTERVAL_SECONDS, wait_first=True, only_if=lambda: context.me.lacks_usable_store)
 
 
 async def contact_seeds(gossip: Gossip) -> None:

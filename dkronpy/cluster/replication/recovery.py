@@ -1,7 +1,5 @@
 """Implements the server's side of `dkron cluster recover`, with which one server continues a cluster that lost its
-quorum.
-
-The functions check that a recovery is safe, preview its effects, and build the SQLite store that results."""
+quorum: checks that the recovery is safe, previews its effects, and builds the SQLite store that results."""
 
 from __future__ import annotations
 
@@ -16,17 +14,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.cluster.replication import diagnostics, peer_search
+from dkronpy.cluster.replication import diagnostics, peer_search, snapshots
 from dkronpy.cluster.replication.context import POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.control_socket import RecoveryPlan, RecoveryRequest, ServerProgress
 from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage
-from dkronpy.cluster.replication.snapshots import (
-    copy_store,
-    read_pages,
-    read_pages_from_disk,
-    read_progress_from_disk,
-    write_store,
-)
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.planner.timing.fires import count_fires, readable_schedule
@@ -51,16 +42,14 @@ async def validate_recovery(context: ReplicationContext, gossip: Gossip, request
         view = context.view()
         if reason := diagnostics.why_recovery_is_needless(view, snapshot=snapshot):
             raise ReplicationError(reason)
-        lacks_information = (
-            view.unresponsive
-            or (view.peers_without_progress and not snapshot)
-            or (view.me.joins and gossip.join_rejection is None)
-        )
+        awaits_join = view.me.joins and gossip.join_rejection is None
+        lacks_information = awaits_join or view.unresponsive or (view.peers_without_progress and not snapshot)
         if request.force or view.refusal_reasons or not lacks_information or time.monotonic() > deadline:
             break
         await asyncio.sleep(POLL_INTERVAL_SECONDS / 2)
     if context.membership.stage is StoreStage.MEMBER and not context.has_quorum:
-        context.progress_on_disk = await read_progress_from_disk(context.directory, Keys(context.settings.keyspace))
+        keys = Keys(context.settings.keyspace)
+        context.progress_on_disk = await snapshots.read_progress_from_disk(context.directory, keys)
     if not request.force and (reason := diagnostics.why_recovery_is_harmful(context.view(), snapshot=snapshot)):
         raise ReplicationError(f"{reason}; to recover here anyway, add --force")
 
@@ -74,13 +63,12 @@ async def plan_recovery(context: ReplicationContext, request: RecoveryRequest) -
         async with _open_temporary_copy(context, Path(folder), request, running=True) as (_, store):
             entry = await store.get(keys.cursor())
             cursor = Cursor(0) if entry is None else keys.cursor.decode(entry.value)
-            async for page in read_pages(store, f"{keys.root}{keys.job.name}/"):
+            async for page in snapshots.read_pages(store, f"{keys.root}{keys.job.name}/"):
                 jobs = [keys.job.decode(value) for _, value in page]
                 fires |= {job.name: count for job in jobs if (count := _count_late_fires(job, cursor, now))}
     progress = {member.name: member.progress for member in context.members}
-    servers = tuple(
-        ServerProgress(name, progress.get(name)) for name in sorted({context.name, *context.membership.voters})
-    )
+    names = sorted({context.name, *context.membership.voters})
+    servers = tuple(ServerProgress(name, progress.get(name)) for name in names)
     job_names = tuple(sorted(fires)[:_MAX_LISTED_JOBS])
     return RecoveryPlan(context.name, servers, cursor.time, sum(fires.values()), len(fires), job_names)
 
@@ -104,16 +92,14 @@ def latest_membership(context: ReplicationContext) -> Membership:
 
 
 async def build_recovered_store(context: ReplicationContext, request: RecoveryRequest) -> Path:
-    """Return a temporary file with the records of the snapshot, or else of this server's stopped store. Raises
-    ReplicationError."""
+    """Copy the snapshot, or else this server's stopped store, to a temporary file. Raises ReplicationError."""
     keys = Keys(context.settings.keyspace)
     async with _open_temporary_copy(context, context.directory.path, request, running=False) as (file, store):
         entry = await store.get(keys.epoch())
         assert entry is not None, "`_open_temporary_copy` checks that"
         epoch = keys.epoch.decode(entry.value)
-        next_epoch = replace(
-            epoch, epoch=epoch.epoch + EPOCH_INCREMENT
-        )  # nodes may have seen newer leaders than this server has
+        # Nodes may have seen newer leaders than this server has.
+        next_epoch = replace(epoch, epoch=epoch.epoch + EPOCH_INCREMENT)
         operations = [Put(keys.epoch(), encode(next_epoch)), Delete(keys.lease())]
         if request.paused:
             pause = Pause(context.now(), reason="the cluster was recovered", by="dkron cluster recover", restored=True)
@@ -133,15 +119,14 @@ async def _open_temporary_copy(
     file = None
     try:
         if request.file is not None:
-            file = await copy_store(folder, Path(request.file))
+            file = await snapshots.copy_store(folder, Path(request.file))
         elif running and context.me.is_writable:
-            file = await write_store(
-                folder, context.etcd.client.read_pages() if context.has_quorum else read_pages(context.store)
-            )
+            pages = context.etcd.client.read_pages() if context.has_quorum else snapshots.read_pages(context.store)
+            file = await snapshots.write_store(folder, pages)
         elif context.membership.stage is StoreStage.ALONE:
-            file = await copy_store(folder, directory.store)
+            file = await snapshots.copy_store(folder, directory.store)
         else:
-            file = await write_store(folder, read_pages_from_disk(directory, running=running))
+            file = await snapshots.write_store(folder, snapshots.read_pages_from_disk(directory, running=running))
         store = SqliteStore(file)
         await store.open()
         try:

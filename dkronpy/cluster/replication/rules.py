@@ -1,8 +1,7 @@
 """Decides from the status of all servers whether this server joins, waits, leads or discards its store.
 
 `me` is always this server's status. Peers are members of the same etcd cluster, and foreign servers have a different
-store. A recovery (`dkron cluster recover`) makes all other servers' data obsolete. The module uses no I/O and no
-clock."""
+store. A recovery (`dkron cluster recover`) makes all other servers' data obsolete. The module uses no I/O or clock."""
 
 from __future__ import annotations
 
@@ -79,8 +78,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
     sees: dict[str, str] = msgspec.field(default_factory=dict[str, str])
     """The RPC addresses of the other servers that are alive according to this server's gossip, by name."""
     etcd_down: bool = False
-    """Whether etcd keeps crashing or can't start. `etcd` can't show this: it is also None while etcd awaits a
-    quorum."""
+    """Whether etcd keeps crashing or can't start. The field `etcd` is also None while etcd only awaits a quorum."""
     deadlocked: bool = False
     """Whether the server reaches enough peers for a quorum, but they have elected no leader for a long time."""
     progress: DataProgress | None = None
@@ -144,19 +142,16 @@ def find_foreign_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[P
     """Return the servers that have another store, which is not obsolete. The highest in rank comes first."""
     all_servers = [me, *others]
     peers = find_peers(me, others)
-    store_owners = [
-        other for other in others if other.stage is not StoreStage.NEW and other not in peers and not other.is_obsolete
-    ]
-    current = [owner for owner in store_owners if not any(server.supersedes(owner) for server in all_servers)]
+    owners = [other for other in others if other.stage is not StoreStage.NEW and other not in peers]
+    owners = [owner for owner in owners if not owner.is_obsolete]
+    current = [owner for owner in owners if not any(server.supersedes(owner) for server in all_servers)]
     return sorted(current, key=lambda server: _rank(server, all_servers), reverse=True)
 
 
 def find_outranking_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
     """Return the foreign servers whose store ranks higher than this server's."""
     all_servers = [me, *others]
-    return [
-        foreign for foreign in find_foreign_servers(me, others) if _rank(foreign, all_servers) > _rank(me, all_servers)
-    ]
+    return [other for other in find_foreign_servers(me, others) if _rank(other, all_servers) > _rank(me, all_servers)]
 
 
 def find_recovered_servers(me: PeerStatus, others: Sequence[PeerStatus]) -> list[PeerStatus]:
@@ -190,9 +185,9 @@ def why_shut_down(me: PeerStatus, others: Sequence[PeerStatus]) -> str | None:
     """Return why this single server has to shut down, or None: it was meant to join a cluster, but its own store is in
     use. If the cluster's store is unused, the cluster discards that store instead."""
     stronger = find_outranking_servers(me, others)
-    join_targets = [member for member in find_servers_expecting(me, others) if member in stronger] or (
-        stronger if me.joins else []
-    )
+    join_targets = [member for member in find_servers_expecting(me, others) if member in stronger]
+    if me.joins:
+        join_targets += stronger
     return describe_store_conflict(join_targets[0], me) if join_targets else None
 
 
@@ -259,9 +254,9 @@ def why_wait(me: PeerStatus, others: Sequence[PeerStatus], unresponsive: Sequenc
         return f"the store on {join_names(outdated)} is from before a recovery: see what /health advises there"
     if unresponsive:
         return f"waits for an answer from {', '.join(unresponsive)}: check that their RPC port can be reached"
-    if earlier := [server for server in all_servers if server.cluster]:
+    if earlier := join_names([server for server in all_servers if server.cluster]):
         return (
-            f"{join_names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
+            f"{earlier} belonged to a cluster, but no server with its store answers: start one of them; if all "
             "are lost, run dkron cluster recover --snapshot FILE, or begin anew with another --data-dir"
         )
     if len(all_servers) < expect:
@@ -326,12 +321,8 @@ def count_tolerated_failures(voters: int, missing: int) -> int:
 
 def has_quorum_without(name: str, membership: Membership, members: Sequence[PeerStatus]) -> bool:
     """Return whether etcd would have a quorum after the named voter was removed."""
-    return (
-        count_tolerated_failures(
-            len({*membership.voters} - {name}), len({*find_absent_voters(membership, members)} - {name})
-        )
-        >= 0
-    )
+    absent = {*find_absent_voters(membership, members)} - {name}
+    return count_tolerated_failures(len({*membership.voters} - {name}), len(absent)) >= 0
 
 
 def is_next_for_maintenance(me: PeerStatus, others: Sequence[PeerStatus]) -> bool:
@@ -340,18 +331,15 @@ def is_next_for_maintenance(me: PeerStatus, others: Sequence[PeerStatus]) -> boo
     def queue_position(server: PeerStatus) -> tuple[bool, str]:
         return server.etcd is not None and server.etcd.leads, server.name
 
-    return not any(
-        other.has_turn or (other.wants_turn and queue_position(other) < queue_position(me)) for other in others
-    )
+    return not any(peer.has_turn or (peer.wants_turn and queue_position(peer) < queue_position(me)) for peer in others)
 
 
 def needs_redirect_proxy(me: PeerStatus, others: Sequence[PeerStatus], membership: Membership) -> bool:
     """Return whether both this member and a peer have new addresses. If only one member has moved, no proxy is needed:
     Raft's messages use the connections that the moved member opens."""
     known = {member.name: member.url for member in membership.seats}
-    moved = [
-        server.name for server in (me, *find_peers(me, others)) if known.get(server.name, server.url) != server.url
-    ]
+    servers = [me, *find_peers(me, others)]
+    moved = [server.name for server in servers if known.get(server.name, server.url) != server.url]
     return me.name in moved and len(moved) > 1
 
 

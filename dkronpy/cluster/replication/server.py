@@ -19,7 +19,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.gossip.gossip import Gossip
-from dkronpy.cluster.replication import consistency, control_socket, diagnostics, peer_search, recovery, rules
+from dkronpy.cluster.replication import (
+    consistency,
+    control_socket,
+    diagnostics,
+    peer_probe,
+    peer_search,
+    recovery,
+    rules,
+)
 from dkronpy.cluster.replication.context import FAST_POLL_INTERVAL_SECONDS, POLL_INTERVAL_SECONDS, ReplicationContext
 from dkronpy.cluster.replication.control_socket import RecoveryPlan, RecoveryRequest
 from dkronpy.cluster.replication.data_directory import Membership, ReplicationError, StoreStage, new_id
@@ -30,17 +38,6 @@ from dkronpy.cluster.replication.joining import join_existing_store, validate_jo
 from dkronpy.cluster.replication.member_supervisor import MemberSupervisor
 from dkronpy.cluster.replication.membership_manager import MembershipManager
 from dkronpy.cluster.replication.movable_store import revision_offset
-from dkronpy.cluster.replication.peer_probe import (
-    FingerprintRequest,
-    FingerprintResponse,
-    MembershipCheck,
-    MembershipRequest,
-    PeerRequest,
-    PeerResponse,
-    PeerStatusRequest,
-    PeerStatusResponse,
-    RetryLater,
-)
 from dkronpy.cluster.replication.rules import PeerStatus
 from dkronpy.cluster.replication.snapshots import back_up_etcd_records
 from dkronpy.cluster.rpc.dialer import Dialer
@@ -115,7 +112,6 @@ class Replication:
     async def open(self, dialer: Dialer) -> None:
         """Load the saved membership, and prepare its store. Raises ReplicationError, StoreError and OSError."""
         context = self.context
-        settings = self.context.settings
         context.probe.dialer = dialer
         context.membership = membership = context.directory.load_membership()
         if context.directory.etcd.exists():
@@ -125,8 +121,8 @@ class Replication:
             await peer_search.reject_cloned_directory(context, own)
         if own != context.name:
             raise ReplicationError(
-                f"the data directory {settings.data_dir} belongs to {own}: to continue as that server, add --node-name "
-                f"{own}; to add another one, use an empty --data-dir"
+                f"the data directory {context.settings.data_dir} belongs to {own}: to continue as that server, add "
+                f"--node-name {own}; to add another one, use an empty --data-dir"
             )
         if membership.stage is StoreStage.MEMBER:
             await context.etcd.select_program(membership)
@@ -137,19 +133,17 @@ class Replication:
             if self.is_alone:
                 self._use_store(await self._open_sqlite_store())
                 context.try_save_membership(replace(membership, cluster=membership.cluster or new_id()))
-            elif settings.bootstrap_expect > 1:
+            elif context.settings.bootstrap_expect > 1:
                 await context.etcd.select_program(membership)
-            elif self._expects_no_peers() and settings.job_dir is None:
+            elif self._expects_no_peers() and context.settings.job_dir is None:
                 await self._create_first_store()
-        self._has_contacted_nodes = membership.stage is StoreStage.NEW or not (
-            context.me.joins or self._dependencies.gossip.absent_former_members()
-        )
+        knows_nodes = context.me.joins or self._dependencies.gossip.absent_former_members()
+        self._has_contacted_nodes = membership.stage is StoreStage.NEW or not knows_nodes
         self._update_eligibility()
 
     def _expects_no_peers(self) -> bool:
-        context = self.context
-        expects = context.me.joins or context.settings.bootstrap_expect > 1
-        return not (expects or context.membership.cluster or context.probe.addresses)
+        expects = self.context.me.joins or self.context.settings.bootstrap_expect > 1
+        return not (expects or self.context.membership.cluster or self.context.probe.addresses)
 
     async def starts_alone(self) -> bool:
         """Return whether this server needs no other one for its store. A new server with a job directory only knows
@@ -212,11 +206,10 @@ class Replication:
 
     def describe_split_brain(self) -> str | None:
         """Return a message if both this server and a server with a different store lead."""
-        context = self.context
-        foreign_leaders = [leader for leader in self.other_leaders() if leader not in context.peers]
-        if not (foreign_leaders and self._dependencies.is_leader()):
+        others = rules.join_names([leader for leader in self.other_leaders() if leader not in self.context.peers])
+        if not (others and self._dependencies.is_leader()):
             return None
-        return f"{rules.join_names(foreign_leaders)} leads too, with another store, so jobs may run twice: see the warnings"
+        return f"{others} leads too, with another store, so jobs may run twice: see the warnings"
 
     def view(self) -> ClusterView:
         """Return all servers as this one sees them."""
@@ -224,15 +217,14 @@ class Replication:
 
     def _full_status(self) -> PeerStatus:
         """Return this server's status, including the fields that come from outside this package."""
-        dependencies = self._dependencies
         faults = self._dependencies.faults()
         own = [fault for part, texts in faults.items() if part not in _SEPARATELY_REPORTED_PARTS for fault in texts]
         return replace(
             self.context.me,
             problem="; ".join(faults.get("store", ())),
             issues=tuple([*own, self.ineligible_reason] if self.ineligible_reason else own),
-            leads=dependencies.is_leader(),
-            gossip=tuple(dependencies.gossip.address),
+            leads=self._dependencies.is_leader(),
+            gossip=tuple(self._dependencies.gossip.address),
             sees=self.context.probe.alive_addresses(),
         )
 
@@ -265,28 +257,28 @@ class Replication:
                     await asyncio.sleep(FAST_POLL_INTERVAL_SECONDS)
         return sorted(member.name for member in context.members if member.trusts_removed_key)
 
-    async def handle_request(self, request: PeerRequest) -> PeerResponse:
+    async def handle_request(self, request: peer_probe.PeerRequest) -> peer_probe.PeerResponse:
         """Answer another server."""
         context = self.context
-        if isinstance(request, PeerStatusRequest):
-            return PeerStatusResponse(self._full_status())
-        if isinstance(request, MembershipRequest):
+        if isinstance(request, peer_probe.PeerStatusRequest):
+            return peer_probe.PeerStatusResponse(self._full_status())
+        if isinstance(request, peer_probe.MembershipRequest):
             if (reply := validate_join_request(context, request)) is not None:
                 return reply
             if self.is_alone:
                 return self._bootstrap.handle_join_request()
         if context.membership.stage is not StoreStage.MEMBER or not context.has_quorum:
-            return RetryLater(f"{context.name}: {context.problem or 'its etcd is starting'}")
+            return peer_probe.RetryLater(f"{context.name}: {context.problem or 'its etcd is starting'}")
         try:
             match request:
-                case MembershipCheck():
+                case peer_probe.MembershipCheck():
                     return await self._membership_manager.check_membership(request)
-                case FingerprintRequest(revision):
-                    return FingerprintResponse(await consistency.compute_fingerprint(context, revision))
-                case MembershipRequest():
+                case peer_probe.FingerprintRequest(revision):
+                    return peer_probe.FingerprintResponse(await consistency.compute_fingerprint(context, revision))
+                case peer_probe.MembershipRequest():
                     return await self._membership_manager.admit(request)
         except (StoreError, OSError) as error:
-            return RetryLater(f"{context.name}: {error}")
+            return peer_probe.RetryLater(f"{context.name}: {error}")
 
     # ---- the stages
 
@@ -302,11 +294,8 @@ class Replication:
                 start_critical_task(group, history.run(self.context.probe.dialer), "the history")
             start_critical_task(group, self._serve_control(), "control")
             start_critical_task(group, self._search_for_peers(), "the search for absent members")
-            start_critical_task(
-                group,
-                peer_search.contact_seeds_periodically(self.context, self._dependencies.gossip),
-                "the calls of the seeds",
-            )
+            contacting_seeds = peer_search.contact_seeds_periodically(self.context, self._dependencies.gossip)
+            start_critical_task(group, contacting_seeds, "the calls of the seeds")
             while not self._stopping:
                 self._update_eligibility()
                 try:
@@ -326,13 +315,11 @@ class Replication:
         await control_socket.serve(self.context.directory, self._handle_recovery_request)
 
     async def _search_for_peers(self) -> None:
-        context = self.context
-        gossip = self._dependencies.gossip
         if not self._has_contacted_nodes:
-            await peer_search.contact_known_nodes(context, gossip)
+            await peer_search.contact_known_nodes(self.context, self._dependencies.gossip)
             self._has_contacted_nodes = True
             self._update_eligibility()
-        await peer_search.probe_absent_members(context, gossip)
+        await peer_search.probe_absent_members(self.context, self._dependencies.gossip)
 
     def _update_eligibility(self) -> None:
         """Decide whether this server may lead, given what it has last heard of the others."""
@@ -342,21 +329,17 @@ class Replication:
         others = context.probe.others
         context.set_warning("rival", rules.describe_foreign_store(me, others))
         if not self._has_contacted_nodes:
-            ineligible_reason = "this server looks for the nodes that it knew"
+            reason = "this server looks for the nodes that it knew"
         else:
             refusals = diagnostics.describe_refusals(context.view(me).refusal_reasons) if me.is_obsolete else ""
-            ineligible_reason = rules.why_not_lead(me, others, refusals) if me.is_writable or me.is_obsolete else None
-            ineligible_reason = ineligible_reason or rules.why_diverged(me, others)
-            if (
-                ineligible_reason
-                and ineligible_reason != self.ineligible_reason
-                and not rules.why_discard_store(me, others)
-            ):
-                log.warning("%s", ineligible_reason)
+            reason = rules.why_not_lead(me, others, refusals) if me.is_writable or me.is_obsolete else None
+            reason = reason or rules.why_diverged(me, others)
+            if reason and reason != self.ineligible_reason and not rules.why_discard_store(me, others):
+                log.warning("%s", reason)
         if me.is_obsolete or me.stage is StoreStage.MEMBER or (me.stage is StoreStage.NEW and (me.cluster or me.joins)):
             self._recoverable.set()
-        keeps_store = me.stage is not StoreStage.NEW and not (ineligible_reason and self._has_contacted_nodes)
-        current = ineligible_reason, context.membership.store_id if keeps_store else None
+        keeps_store = me.stage is not StoreStage.NEW and not (reason and self._has_contacted_nodes)
+        current = reason, context.membership.store_id if keeps_store else None
         if current != (self.ineligible_reason, self.store_id):
             self.ineligible_reason, self.store_id = current
             self._dependencies.on_eligibility_changed()
@@ -368,13 +351,12 @@ class Replication:
 
     def _use_store(self, store: Store) -> Store | None:
         """Switch the server to this store. Return the previous store, which the caller has to close."""
-        context = self.context
         history = self._dependencies.history
         if history is not None and not self.is_alone:
-            history.follow_era(context.membership.era)
-        previous = context.store.set_backend(store, revision_offset(context.membership))
-        context.set_problem("")
-        context.warnings.clear()
+            history.follow_era(self.context.membership.era)
+        previous = self.context.store.set_backend(store, revision_offset(self.context.membership))
+        self.context.set_problem("")
+        self.context.warnings.clear()
         self._dependencies.on_store_replaced()
         return previous
 
@@ -386,14 +368,13 @@ class Replication:
     async def _discard_store(self, reason: str, *, was_member: bool = False) -> None:
         """Stop using the store, in order to rejoin the other servers. A former member keeps a backup of its etcd."""
         context = self.context
-        others = self.context.probe.others
         log.warning("this server joins the cluster anew: %s", reason)
         former = context.membership
-        keeps_cluster_id = context.me.used and (
-            former.stage is StoreStage.MEMBER or any(o.cluster == former.cluster for o in others)
-        )
+        cluster_continues = any(other.cluster == former.cluster for other in context.probe.others)
+        keeps_cluster_id = context.me.used and (former.stage is StoreStage.MEMBER or cluster_continues)
         context.save_membership(former.for_rejoining() if keeps_cluster_id else Membership())
-        context.etcd_state, previous = None, context.store.set_backend(None)
+        context.etcd_state = None
+        previous = context.store.set_backend(None)
         if self._dependencies.history is not None:
             self._dependencies.history.detach()
         self._dependencies.on_store_replaced()
@@ -404,14 +385,11 @@ class Replication:
         if former.stage is StoreStage.ALONE or (was_member and await back_up_etcd_records(context.directory)):
             log.info("what this server had until now is in %s", context.directory.old_store)
 
-    # ---- new
-
     async def _run_as_new(self) -> None:
         if not await join_existing_store(self.context, lambda: self._dependencies.gossip.join_rejection):
             await self._create_first_store()
 
     async def _create_first_store(self) -> None:
-        """Make the first store of a cluster."""
         context = self.context
         context.directory.set_store_aside()
         store = await self._open_sqlite_store()
@@ -421,15 +399,12 @@ class Replication:
         context.try_save_membership(Membership(StoreStage.ALONE, new_id()))  # The store's file also implies this stage.
         self._use_store(store)
 
-    # ---- alone
-
     async def _run_alone(self) -> None:
         context = self.context
-        dependencies = self._dependencies
         if not context.store.has_backend:  # a recovery has failed
             self._use_store(await self._open_sqlite_store())
-        if dependencies.history is not None:
-            await dependencies.history.continue_alone()
+        if self._dependencies.history is not None:
+            await self._dependencies.history.continue_alone()
         await context.mirror.loaded.wait()
         while self.is_alone:
             previous = context.probe.others
@@ -440,23 +415,18 @@ class Replication:
             if reason := rules.why_shut_down(context.me, others):
                 raise ReplicationError(reason)
             if others or previous:
-                dependencies.on_voters_changed()
+                self._dependencies.on_voters_changed()
             if self._bootstrap.is_requested:
                 await self._bootstrap.attempt()
             else:
                 await context.sleep(POLL_INTERVAL_SECONDS)
 
-    # ---- member
-
     async def _run_as_member(self) -> None:
         context = self.context
         context.directory.mark_store_as_moved()
+        on_voters_changed = self._dependencies.on_voters_changed
         supervisor = MemberSupervisor(
-            context,
-            self._membership_manager,
-            self._use_store,
-            self._update_eligibility,
-            self._dependencies.on_voters_changed,
+            context, self._membership_manager, self._use_store, self._update_eligibility, on_voters_changed
         )
         was_member = context.membership.settled  # Read this now, because leaving etcd clears it.
         reason = await supervisor.run()
@@ -476,7 +446,6 @@ class Replication:
     async def _recover(self, pending: _PendingRecovery) -> None:
         """Continue the cluster alone, with the records of this server's store or of a snapshot."""
         context = self.context
-        directory = self.context.directory
         request = pending.request
         self._recovery = None
         try:
@@ -484,8 +453,8 @@ class Replication:
                 await context.store.close()
                 await context.etcd.stop()
             recovered_file = await recovery.build_recovered_store(context, request)
-            directory.set_store_aside()
-            recovered_file.rename(directory.store)
+            context.directory.set_store_aside()
+            recovered_file.rename(context.directory.store)
             store = await self._open_sqlite_store()
             context.save_membership(recovery.latest_membership(context).after_recovery())
         except (ReplicationError, StoreError, OSError) as error:
@@ -496,5 +465,5 @@ class Replication:
         if (previous := self._use_store(store)) is not None:
             await previous.close()
         await context.etcd.stop(kill=True)
-        directory.set_etcd_data_aside()
+        context.directory.set_etcd_data_aside()
         pending.done.set_result(None)

@@ -16,7 +16,7 @@ from dkronpy.cluster.replication.data_directory import DataDirectory, Replicatio
 from dkronpy.cluster.replication.movable_store import write_all
 from dkronpy.cluster.replication.rules import DataProgress
 from dkronpy.storage.catalog.keys import Keys
-from dkronpy.storage.store.contract import Store, StoreError
+from dkronpy.storage.store.contract import Store, StoreError, list_pages
 from dkronpy.storage.store.embedded.store import SqliteStore
 from dkronpy.util.files import bolt
 
@@ -31,8 +31,7 @@ _REVISION_KEY_BYTES: Final = 17
 
 
 async def write_store(directory: Path, pages: AsyncIterable[StoreRecords]) -> Path:
-    """Write an SQLite store to a temporary file in the directory, and return its path. Raises StoreError and
-    OSError."""
+    """Write an SQLite store to a temporary file in `directory`, and return its path. Raises StoreError and OSError."""
     temporary_file = directory / _TEMPORARY_FILE_NAME
     _delete(temporary_file)
     async with AsyncExitStack() as undo:
@@ -63,13 +62,8 @@ async def copy_store(directory: Path, file: Path) -> Path:
 
 async def read_pages(store: Store, prefix: str = "") -> AsyncGenerator[StoreRecords]:
     """Yield the records of an open store. Raises StoreError."""
-    after = ""
-    while True:
-        page = await store.list(prefix, after=after, limit=_RECORDS_PER_PAGE)
+    async for page in list_pages(store, prefix, page_size=_RECORDS_PER_PAGE):
         yield [(entry.key, entry.value) for entry in page.entries]
-        if not page.more:
-            return
-        after = page.entries[-1].key
 
 
 # ---- Reading etcd's file directly, because etcd doesn't answer without a quorum. All 3.x versions share the format.
@@ -114,9 +108,8 @@ def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, StoreRecords]:
         if not running:
             fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
         try:
-            for (bucket, revision), value in bolt.read_bolt_entries(
-                mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
-            ):
+            content = mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
+            for (bucket, revision), value in bolt.read_bolt_entries(content):
                 if bucket == b"key":
                     pair = rpc.KeyValue.FromString(value)
                     newest[pair.key] = max(newest.get(pair.key, (b"", b"")), (revision, pair.value))

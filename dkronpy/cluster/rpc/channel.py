@@ -48,10 +48,10 @@ def key_hint(key: bytes | None, nonce: bytes) -> bytes:
     return b"" if key is None else hmac.digest(key, b"dkronpy rpc hint\0" + nonce, hashlib.sha256)[:16]
 
 
-def find_hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | None:
+def find_hinted_key(keys: Sequence[bytes], hint: bytes, nonce: bytes) -> bytes | None:
     """Return the key that matches the hint. If none does, return the primary key, which the peer will reject."""
     for key in keys:
-        if hmac.compare_digest(key_hint(key, nonce), hint_):
+        if hmac.compare_digest(key_hint(key, nonce), hint):
             return key
     return primary_key(keys)
 
@@ -122,6 +122,7 @@ KEY_CHECK_INTERVAL_SECONDS = 5.0
 
 Socket = ClientWebSocketResponse | web.WebSocketResponse
 In = TypeVar("In")
+T = TypeVar("T")
 
 
 class ChannelError(Exception):
@@ -254,8 +255,8 @@ class RpcChannel(Generic[In]):
         for data in self._queue:
             if count and (size + len(data) > MAX_FRAME_BYTES // 2 or count == 0xFFFF):
                 break
-            size = size + len(data)
-            count = count + 1
+            size += len(data)
+            count += 1
         body = b"".join(self._queue[:count])
         del self._queue[:count]
         self._queued_bytes -= size
@@ -291,11 +292,10 @@ async def run_channel(
 
     tasks = [asyncio.create_task(channel.write(batch_delay_seconds)), asyncio.create_task(read())]
     try:
-        while not (
-            done := (
-                await asyncio.wait(tasks, timeout=KEY_CHECK_INTERVAL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
-            )[0]
-        ):
+        while True:
+            done, _ = await asyncio.wait(tasks, timeout=KEY_CHECK_INTERVAL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            if done:
+                break
             channel.check_key()
         for task in done:
             task.result()
@@ -344,9 +344,8 @@ async def client_handshake(
         raise ChannelError(str(error)) from error
     await socket.send_bytes(secret.proof("client"))
     offset = ClockOffset(welcome.time - sent_at - error, error)
-    return RpcChannel(
-        socket, welcome.node, welcome.version, secret, "client", message_type, offset, _revocation_check(key, keys)
-    )
+    revoked = _revocation_check(key, keys)
+    return RpcChannel(socket, welcome.node, welcome.version, secret, "client", message_type, offset, revoked)
 
 
 async def server_handshake(
@@ -366,8 +365,7 @@ async def server_handshake(
         refusal = f"this connection is for {kind}, not {hello.kind[:40]}"
     elif version < max(hello.oldest, PROTOCOL_OLDEST):
         ours = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}"
-        theirs = f"{hello.oldest}-{hello.newest}"
-        refusal = f"protocol versions {theirs} are not supported here, only {ours}"
+        refusal = f"protocol versions {hello.oldest}-{hello.newest} are not supported here, only {ours}"
     welcome = ServerHello(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
     key = find_hinted_key(keys(), hello.hint, hello.nonce)
     secret = HandshakeSecret(key, raw + _encode(welcome))
@@ -389,9 +387,6 @@ async def server_handshake(
 
 def _revocation_check(key: bytes | None, keys: KeyProvider) -> Callable[[], bool]:
     return lambda: key is not None and key not in keys()
-
-
-T = TypeVar("T")
 
 
 async def _receive_handshake_frame(socket: Socket) -> bytes:

@@ -8,16 +8,8 @@ import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
-from aiohttp import (
-    ClientConnectorError,
-    ClientError,
-    ClientSession,
-    ClientWebSocketResponse,
-    ClientWSTimeout,
-    ServerDisconnectedError,
-    TCPConnector,
-    WSServerHandshakeError,
-)
+import aiohttp
+from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSServerHandshakeError
 
 from dkronpy.cluster.rpc.channel import ChannelError
 from dkronpy.cluster.rpc.tls import NO_CERTIFICATE_STATUS, RpcTls
@@ -26,7 +18,7 @@ from dkronpy.util.tls.outgoing import explain_connection_error
 
 log = logging.getLogger(__name__)
 
-CLOSE_TIMEOUT = ClientWSTimeout(ws_close=1.0)
+CLOSE_TIMEOUT = aiohttp.ClientWSTimeout(ws_close=1.0)
 
 Dial = Callable[[str, ssl.SSLContext | bool], Awaitable[ClientWebSocketResponse]]
 """A function that opens a WebSocket, given the URL scheme and the TLS context."""
@@ -37,9 +29,8 @@ class WrongPeerError(ChannelError):
 
 
 def open_session() -> ClientSession:
-    """Return a session for a Dialer. By default, aiohttp would allow only 100 connections at a time, but a leader needs
-    one to every node."""
-    return ClientSession(connector=TCPConnector(limit=0))
+    """Return a session for a Dialer, without aiohttp's limit of 100 connections: a leader needs one to every node."""
+    return ClientSession(connector=aiohttp.TCPConnector(limit=0))
 
 
 @asynccontextmanager
@@ -50,10 +41,9 @@ async def rpc_timeout(seconds: float, *, unsupported_message: str) -> AsyncGener
         async with asyncio.timeout(seconds):
             yield
     except (ChannelError, ClientError, OSError) as error:
-        is_unsupported = isinstance(error, WSServerHandshakeError) and error.status == 404
-        raise ConnectionError(
-            unsupported_message if is_unsupported else str(error) or f"no answer within {seconds:.0f} s"
-        ) from error
+        if isinstance(error, WSServerHandshakeError) and error.status == 404:
+            raise ConnectionError(unsupported_message) from error
+        raise ConnectionError(str(error) or f"no answer within {seconds:.0f} s") from error
 
 
 class Dialer:
@@ -77,12 +67,9 @@ class Dialer:
             raise ChannelError(str(error)) from error
 
         async def dial(scheme: str, context: ssl.SSLContext | bool) -> ClientWebSocketResponse:
+            url = f"{scheme}://{authority}{path}"
             return await self._session.ws_connect(
-                f"{scheme}://{authority}{path}",
-                ssl=context,
-                max_msg_size=max_frame_bytes,
-                heartbeat=heartbeat_seconds,
-                timeout=CLOSE_TIMEOUT,
+                url, ssl=context, max_msg_size=max_frame_bytes, heartbeat=heartbeat_seconds, timeout=CLOSE_TIMEOUT
             )
 
         async with await self._dial_preferring_tls(address, dial) as socket:
@@ -120,8 +107,8 @@ class Dialer:
 
 
 def _describe_tls_error(error: Exception) -> str:
-    if isinstance(error, ServerDisconnectedError):
+    if isinstance(error, aiohttp.ServerDisconnectedError):
         return "it closed the connection: it may have rejected this node's certificate"
-    if not isinstance(error, ClientConnectorError):
+    if not isinstance(error, aiohttp.ClientConnectorError):
         return str(error)
     return explain_connection_error(error.os_error)

@@ -16,16 +16,8 @@ from typing import Any
 
 from aiohttp import web
 
-from dkronpy.cluster.rpc.channel import (
-    MAX_FRAME_BYTES,
-    ChannelError,
-    KeyProvider,
-    RpcChannel,
-    UnknownKeyError,
-    client_handshake,
-    message_stream,
-    server_handshake,
-)
+from dkronpy.cluster.rpc import channel as channels
+from dkronpy.cluster.rpc.channel import MAX_FRAME_BYTES, ChannelError, KeyProvider, RpcChannel, message_stream
 from dkronpy.cluster.rpc.dialer import Dialer, WrongPeerError
 from dkronpy.cluster.rpc.tls import Handler, websocket_handler
 from dkronpy.core.values.units import TimeNs
@@ -67,9 +59,9 @@ class RpcEndpoint:
         async def accept(socket: web.WebSocketResponse) -> None:
             host, *_ = socket.get_extra_info("peername") or ["an unknown address"]
             try:
-                await serve(await server_handshake(socket, self._kind, name, keys, self.request_type, clock))
+                await serve(await channels.server_handshake(socket, self._kind, name, keys, self.request_type, clock))
             except (ChannelError, OSError) as error:  # A caller that simply hangs up causes a ChannelError too.
-                if isinstance(error, UnknownKeyError) and on_unknown_key is not None:
+                if isinstance(error, channels.UnknownKeyError) and on_unknown_key is not None:
                     on_unknown_key(error.claimed_name, host)
                 elif on_end is not None:
                     on_end(error)
@@ -114,7 +106,7 @@ class RpcEndpoint:
             address, self.path, max_frame_bytes=self.max_frame_bytes, heartbeat_seconds=self.heartbeat_seconds
         )
         async with asyncio.timeout(timeout_seconds) as timeout, opening as socket:
-            channel = await client_handshake(socket, self._kind, name, keys, self.response_type)
+            channel = await channels.client_handshake(socket, self._kind, name, keys, self.response_type)
             if peer is not None and channel.peer != peer:
                 raise WrongPeerError(f"{address} is {channel.peer}, not {peer}")
             timeout.reschedule(None)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -74,14 +75,9 @@ def _validate_files(files: RpcTlsFiles) -> RpcCredentials:
     server, client = _create_contexts(files)
     _try_handshake(files, server, client)
     authority = f"the authority of the RPC certificates, in {files.authority.path},"
-    return RpcCredentials(
-        server,
-        client,
-        (
-            CertificateExpiry("node", f"the RPC certificate {files.certificate.path}", chain[0].not_valid_after_utc),
-            CertificateExpiry("authority", authority, signer.not_valid_after_utc),
-        ),
-    )
+    expiry = CertificateExpiry("node", f"the RPC certificate {files.certificate.path}", chain[0].not_valid_after_utc)
+    authority_expiry = CertificateExpiry("authority", authority, signer.not_valid_after_utc)
+    return RpcCredentials(server, client, (expiry, authority_expiry))
 
 
 def _create_contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
@@ -102,22 +98,16 @@ def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLCo
     try:
         while ends:
             for end in list(ends):
-                try:
+                with suppress(ssl.SSLWantReadError):  # It is the other end's turn.
                     end.do_handshake()
                     ends.remove(end)
-                except ssl.SSLWantReadError:
-                    pass
     except ssl.SSLCertVerificationError as error:
-        raise BadCertificateError(_describe_verify_error(files, error)) from error
-
-
-def _describe_verify_error(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
-    if error.verify_code == _INVALID_PURPOSE:
-        return (
+        if error.verify_code != _INVALID_PURPOSE:
+            raise BadCertificateError(f"{files} can't be used: {error.verify_message}") from error
+        raise BadCertificateError(
             f"{files.certificate} is not for servers and clients, and each node is both: make one with"
             " the extended key usage serverAuth and clientAuth, or with none"
-        )
-    return f"{files} can't be used: {error.verify_message}"
+        ) from error
 
 
 def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
@@ -130,7 +120,8 @@ def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) ->
 
 # ---- The application of the RPC port. `GET /hello` says which node this is and which protocol versions it speaks.
 
-PROTOCOL_OLDEST, PROTOCOL_NEWEST = 1, 1
+PROTOCOL_OLDEST = 1
+PROTOCOL_NEWEST = 1
 """Versions of the RPC protocol that this release speaks."""
 
 HELLO_PATH = "/hello"
@@ -142,9 +133,8 @@ def build_rpc_app(node: str) -> web.Application:
     """Return the application of the RPC port of the node with this name."""
 
     async def hello(_: web.Request) -> web.Response:
-        return web.json_response(
-            {"node": node, "version": __version__, "protocol": {"oldest": PROTOCOL_OLDEST, "newest": PROTOCOL_NEWEST}}
-        )
+        protocol = {"oldest": PROTOCOL_OLDEST, "newest": PROTOCOL_NEWEST}
+        return web.json_response({"node": node, "version": __version__, "protocol": protocol})
 
     app = web.Application()
     app.router.add_get(HELLO_PATH, hello)
@@ -152,8 +142,7 @@ def build_rpc_app(node: str) -> web.Application:
 
 
 def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]], **options: Any) -> Handler:
-    """Return a handler that opens a WebSocket, passes it to `serve` and closes it afterwards. `options` are those of
-    aiohttp's WebSocketResponse."""
+    """Return a handler that opens a WebSocket with aiohttp's `options`, passes it to `serve`, and then closes it."""
 
     async def handle(request: web.Request) -> web.StreamResponse:
         if "Origin" in request.headers:  # browsers let any page open a WebSocket, also to a node without a key
@@ -206,9 +195,8 @@ class RpcTls(CertificateReloader[RpcCredentials]):
             return None
         if request.path == HELLO_PATH:
             return web.json_response({"alive": True})
-        return web.json_response(
-            {"error": "only nodes with a certificate of this cluster are allowed"}, status=NO_CERTIFICATE_STATUS
-        )
+        error = "only nodes with a certificate of this cluster are allowed"
+        return web.json_response({"error": error}, status=NO_CERTIFICATE_STATUS)
 
     def warnings(self) -> list[str]:
         warnings = super().warnings()
@@ -218,6 +206,5 @@ class RpcTls(CertificateReloader[RpcCredentials]):
 
 
 def load_rpc_tls(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> RpcTls:
-    """Load PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities.
-    Raises BadCertificateError."""
+    """Load the PEM files that `RpcTlsFiles` describes. Raises BadCertificateError."""
     return RpcTls(RpcTlsFiles(certificate, key, authority), optional=optional)

@@ -1,2 +1,1 @@
-"""Implements the wire format of memberlist and serf. All input is limited in size, and invalid input raises
-CodecError."""
+"""Implements the wire format of memberlist and serf. Input is limited in size, and invalid input raises CodecError."""

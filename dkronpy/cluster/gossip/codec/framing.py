@@ -12,21 +12,8 @@ from typing import Final, NamedTuple, TypeAlias
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from dkronpy.cluster.gossip.codec import lzw
-from dkronpy.cluster.gossip.codec.messages import (
-    Compressed,
-    GossipAck,
-    GossipPing,
-    Message,
-    MessageType,
-    PushPullHeader,
-    PushPullNode,
-    StreamRefusal,
-    UserHeader,
-    UserMessage,
-    decode_message,
-    encode_message,
-)
+from dkronpy.cluster.gossip.codec import lzw, messages
+from dkronpy.cluster.gossip.codec.messages import GossipAck, GossipPing, Message, MessageType, UserMessage
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, IncompleteDataError
 from dkronpy.cluster.gossip.codec.records import decode, encode
 
@@ -104,7 +91,7 @@ class GossipKeyring:
         self.removed_digests = [*dict.fromkeys([*self.removed_digests, key_digest(key)])][-_MAX_REMOVED_DIGESTS:]
 
     def encrypt(self, plaintext: bytes, associated: bytes | None = None) -> bytes:
-        """Encrypt and authenticate `plain`, and authenticate `associated`."""
+        """Encrypt and authenticate `plaintext`, and authenticate `associated`."""
         nonce = os.urandom(NONCE_BYTES)
         ciphertext = self._ciphers[self.primary].encrypt(nonce, plaintext, associated)
         return bytes((EncryptionVersion.UNPADDED,)) + nonce + ciphertext
@@ -135,8 +122,7 @@ def _remove_padding(plaintext: bytes) -> bytes:
 # ---- Datagrams. They hold one or more messages, and can be compressed, have a checksum and be encrypted.
 
 MAX_PACKET_BYTES: Final = 1 << 14
-"""The most bytes in a datagram, also after decompression. Memberlist sends 1,400, or a single message that is slightly
-larger."""
+"""The most bytes in a datagram, also after decompression. Memberlist sends 1,400, or one slightly larger message."""
 MAX_COMPOUND_MESSAGES: Final = 127
 """A compound is a message that wraps several others. Memberlist before 0.3 misreads one with more than this many."""
 COMPOUND_HEADER_BYTES: Final = 2
@@ -149,10 +135,10 @@ _LZW_ALGORITHM: Final = 0
 
 
 def make_packet(
-    messages: Sequence[bytes], *, crc: bool = False, compress: bool = False, keyring: GossipKeyring | None = None
+    parts: Sequence[bytes], *, crc: bool = False, compress: bool = False, keyring: GossipKeyring | None = None
 ) -> bytes:
     """Encode between one and MAX_COMPOUND_MESSAGES messages as a datagram."""
-    data = messages[0] if len(messages) == 1 else make_compound(messages)
+    data = parts[0] if len(parts) == 1 else make_compound(parts)
     if compress:
         data = min(data, compress_message(data), key=len)
     if crc:
@@ -160,24 +146,22 @@ def make_packet(
     return data if keyring is None else keyring.encrypt(data)
 
 
-def make_compound(messages: Sequence[bytes]) -> bytes:
+def make_compound(parts: Sequence[bytes]) -> bytes:
     """Join several messages into one."""
-    if len(messages) > MAX_COMPOUND_MESSAGES:
-        raise ValueError(f"{len(messages)} messages in one datagram")
-    lengths = b"".join(len(message).to_bytes(2, "big") for message in messages)
-    return bytes((MessageType.COMPOUND, len(messages))) + lengths + b"".join(messages)
+    if len(parts) > MAX_COMPOUND_MESSAGES:
+        raise ValueError(f"{len(parts)} messages in one datagram")
+    lengths = b"".join(len(message).to_bytes(2, "big") for message in parts)
+    return bytes((MessageType.COMPOUND, len(parts))) + lengths + b"".join(parts)
 
 
 def compress_message(data: bytes) -> bytes:
-    """Wrap data in a compressed message."""
-    return encode_message(Compressed(_LZW_ALGORITHM, lzw.compress(data)))
+    return messages.encode_message(messages.Compressed(_LZW_ALGORITHM, lzw.compress(data)))
 
 
 def read_packet(data: bytes, keyring: GossipKeyring | None = None) -> list[Message]:
     """Return the messages of a datagram, without those of unknown kinds. After a CodecError none of it can be trusted.
 
-    Accepts each layer once at most, and only in the order that memberlist uses. So a small datagram can't expand into a
-    huge one."""
+    Each layer is accepted at most once, and in memberlist's order, so a small datagram can't expand into a huge one."""
     if len(data) > MAX_PACKET_BYTES:
         raise CodecError(f"the datagram has more than {MAX_PACKET_BYTES} bytes")
     if keyring is not None:
@@ -189,13 +173,12 @@ def read_packet(data: bytes, keyring: GossipKeyring | None = None) -> list[Messa
     if data[:1] == _COMPRESS_PREFIX:
         data, _ = decompress_message(data, 1, MAX_PACKET_BYTES)
     parts = _split_compound(data) if data[:1] == _COMPOUND_PREFIX else (data,)
-    return [message for message in map(decode_message, parts) if message is not None]
+    return [message for message in map(messages.decode_message, parts) if message is not None]
 
 
 def decompress_message(data: bytes, offset: int, limit: int) -> tuple[bytes, int]:
-    """Decompress the message at `offset` to at most `limit` bytes. Return the data and the offset of the message's
-    end."""
-    message, offset = decode(Compressed, data, offset)
+    """Decompress the message at `offset` to at most `limit` bytes. Return the data and the offset of its end."""
+    message, offset = decode(messages.Compressed, data, offset)
     if message.algo != _LZW_ALGORITHM:
         raise CodecError(f"compression {message.algo} is unknown")
     return lzw.decompress(message.buf, limit), offset
@@ -226,17 +209,15 @@ _PUSH_PULL_PREFIX: Final = bytes((MessageType.PUSH_PULL,))
 class PushPull(NamedTuple):
     """The full state of a node: the nodes it knows, and serf's state."""
 
-    nodes: Sequence[PushPullNode]
+    nodes: Sequence[messages.PushPullNode]
     user_state: bytes
     join: bool
 
 
-StreamMessage: TypeAlias = PushPull | GossipPing | GossipAck | UserMessage | StreamRefusal
-"""The messages that a stream can carry."""
+StreamMessage: TypeAlias = PushPull | GossipPing | GossipAck | UserMessage | messages.StreamRefusal
 
 
 def make_stream(message: StreamMessage, *, compress: bool = False, keyring: GossipKeyring | None = None) -> bytes:
-    """Encode a message for a stream."""
     data = _encode_stream_message(message)
     if compress:
         data = compress_message(data)
@@ -248,11 +229,11 @@ def make_stream(message: StreamMessage, *, compress: bool = False, keyring: Goss
 
 def _encode_stream_message(message: StreamMessage) -> bytes:
     if isinstance(message, PushPull):
-        header = PushPullHeader(len(message.nodes), len(message.user_state), message.join)
+        header = messages.PushPullHeader(len(message.nodes), len(message.user_state), message.join)
         return b"".join((_PUSH_PULL_PREFIX, encode(header), *map(encode, message.nodes), message.user_state))
     if isinstance(message, UserMessage):
-        return bytes((MessageType.USER,)) + encode(UserHeader(len(message.body))) + message.body
-    return encode_message(message)
+        return bytes((MessageType.USER,)) + encode(messages.UserHeader(len(message.body))) + message.body
+    return messages.encode_message(message)
 
 
 class StreamDecoder:
@@ -265,8 +246,8 @@ class StreamDecoder:
         """The offset up to which the data is decoded. 0 until the layers around the message are removed."""
         self._is_complete = False
         """Whether all data is known to have arrived. Only encrypted and compressed streams state their length."""
-        self._header: PushPullHeader | None = None
-        self._nodes: list[PushPullNode] = []
+        self._header: messages.PushPullHeader | None = None
+        self._nodes: list[messages.PushPullNode] = []
 
     def feed(self, data: bytes) -> StreamMessage | None:
         """Add data. Returns the message once it is complete, and ignores what follows it."""
@@ -317,20 +298,20 @@ class StreamDecoder:
             case MessageType.ACK:
                 return decode(GossipAck, self._data, self._offset)[0]
             case MessageType.USER:
-                header, offset = decode(UserHeader, self._data, self._offset)
+                header, offset = decode(messages.UserHeader, self._data, self._offset)
                 return UserMessage(self._read_bytes(offset, header.user_msg_len))
             case MessageType.ERROR:
-                return decode(StreamRefusal, self._data, self._offset)[0]
+                return decode(messages.StreamRefusal, self._data, self._offset)[0]
             case kind:
                 raise CodecError(f"a stream can't carry a message of kind {kind}")
 
     def _push_pull(self) -> PushPull:
         if self._header is None:
-            self._header, self._offset = decode(PushPullHeader, self._data, self._offset)
+            self._header, self._offset = decode(messages.PushPullHeader, self._data, self._offset)
             if not 0 <= self._header.nodes <= MAX_NODES:
                 raise CodecError(f"the state has {self._header.nodes} nodes, more than {MAX_NODES}")
         while len(self._nodes) < self._header.nodes:
-            node, self._offset = decode(PushPullNode, self._data, self._offset)
+            node, self._offset = decode(messages.PushPullNode, self._data, self._offset)
             self._nodes.append(node)
         return PushPull(self._nodes, self._read_bytes(self._offset, self._header.user_state_len), self._header.join)
 

@@ -42,13 +42,10 @@ class MessageType(IntEnum):
 
 
 class NodeState(IntEnum):
-    """The state of a node."""
-
     ALIVE = 0
     SUSPECT = 1
-    """It didn't answer, but may still refute."""
-    DEAD = 2
     """The node has missed a probe, but may still refute the suspicion."""
+    DEAD = 2
     LEFT = 3
     """The node has announced that it is leaving."""
 
@@ -202,9 +199,7 @@ Message: TypeAlias = GossipPing | IndirectPing | GossipAck | Nack | Suspect | Al
 
 DECODE_CACHE_ENTRIES: Final = 2048
 """How many decoded messages are kept. Each broadcast arrives about ten times, from different nodes."""
-_CLASS_BY_TYPE: Final = {
-    int(kind.kind): kind for kind in (GossipPing, IndirectPing, GossipAck, Nack, Suspect, Alive, Dead)
-}
+_CLASSES: Final = {int(cls.kind): cls for cls in (GossipPing, IndirectPing, GossipAck, Nack, Suspect, Alive, Dead)}
 
 
 def encode_message(message: Message | StreamRefusal | Compressed) -> bytes:
@@ -221,5 +216,5 @@ def decode_message(data: bytes) -> Message | None:
         raise CodecError("the message is empty")
     if data[0] == MessageType.USER:
         return UserMessage(data[1:])
-    kind = _CLASS_BY_TYPE.get(data[0])
+    kind = _CLASSES.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]

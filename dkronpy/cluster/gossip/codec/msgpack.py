@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypeAlias, cast
+from typing import Any, Final, TypeAlias
 
 Value: TypeAlias = "bool | int | float | bytes | list[Value] | dict[bytes, Value] | None"
 """A decoded value. Text is bytes, and so are the keys of maps."""
@@ -15,8 +15,7 @@ Value: TypeAlias = "bool | int | float | bytes | list[Value] | dict[bytes, Value
 MAX_DEPTH: Final = 8
 """The most nested containers. Serf's deepest message, a push/pull with events, has four."""
 MAX_VALUES: Final = 4096
-"""The most elements in all containers of a value. This limits memory: an empty list takes 1 byte on the
-wire and 56 here."""
+"""The most elements in all containers of a value. An empty list takes 1 byte on the wire, but 56 in memory."""
 
 
 class CodecError(Exception):
@@ -128,7 +127,6 @@ def _read_map(data: bytes, offset: int, count: int, depth: int, budget: list[int
 
 
 Packable: TypeAlias = "bool | int | float | bytes | str | Sequence[Packable] | Mapping[str, Packable] | None"
-"""A value that can be encoded."""
 
 
 def pack(value: Packable) -> bytes:
@@ -184,28 +182,13 @@ def _pack_map(values: Mapping[str, Packable]) -> bytes:
     return pack_map_head(len(values)) + b"".join(pack(key) + pack(value) for key, value in values.items())
 
 
-def _pack_none(_: None) -> bytes:
-    return b"\xc0"
-
-
-def _pack_bool(value: bool) -> bytes:
-    return b"\xc3" if value else b"\xc2"
-
-
-def _pack_float(value: float) -> bytes:
-    return b"\xcb" + _NUMBER_FORMATS[0xCB].pack(value)
-
-
-_PACKERS: Final = cast(
-    "dict[type, Callable[[object], bytes]]",
-    {
-        type(None): _pack_none,
-        bool: _pack_bool,
-        int: pack_int,
-        float: _pack_float,
-        bytes: pack_raw,
-        list: _pack_list,
-        tuple: _pack_list,
-        dict: _pack_map,
-    },
-)
+_PACKERS: Final[dict[type, Callable[[Any], bytes]]] = {
+    type(None): lambda _: b"\xc0",
+    bool: lambda value: b"\xc3" if value else b"\xc2",
+    int: pack_int,
+    float: lambda value: b"\xcb" + _NUMBER_FORMATS[0xCB].pack(value),
+    bytes: pack_raw,
+    list: _pack_list,
+    tuple: _pack_list,
+    dict: _pack_map,
+}

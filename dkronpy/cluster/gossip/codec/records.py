@@ -1,8 +1,6 @@
 """Converts gossip's message structs to and from MessagePack maps, whose keys are the names of Go's struct fields.
 
-As in Go, missing or nil fields get their zero value, and unknown fields are ignored. Unlike Go, the size of every text
-and list is limited.
-"""
+As in Go, missing or nil fields get their zero value, and unknown fields are ignored. Unlike Go, sizes are limited."""
 
 from __future__ import annotations
 
@@ -13,17 +11,8 @@ from typing import Annotated, Any, Final, TypeVar, get_args, get_origin, get_typ
 
 import msgspec
 
-from dkronpy.cluster.gossip.codec.msgpack import (
-    MAX_VALUES,
-    CodecError,
-    Value,
-    pack,
-    pack_int,
-    pack_list_head,
-    pack_map_head,
-    pack_raw,
-    unpack,
-)
+from dkronpy.cluster.gossip.codec import msgpack
+from dkronpy.cluster.gossip.codec.msgpack import MAX_VALUES, CodecError, Value, pack, pack_int, pack_raw, unpack
 
 MAX_TEXT_BYTES: Final = 4096
 """The most bytes in a text: a name, an error, a regular expression."""
@@ -68,9 +57,8 @@ def decode(kind: type[R], data: bytes, offset: int = 0, values: int = MAX_VALUES
 @cache
 def _record_reader(kind: type[R]) -> Callable[[Value], R]:
     hints = get_type_hints(kind, include_extras=True)
-    fields = {
-        field.encode_name.encode(): (field.name, _reader(hints[field.name])) for field in msgspec.structs.fields(kind)
-    }
+    declared = msgspec.structs.fields(kind)
+    fields = {field.encode_name.encode(): (field.name, _reader(hints[field.name])) for field in declared}
 
     def read(value: Value) -> R:
         if not isinstance(value, dict):
@@ -153,12 +141,7 @@ def _read_float(value: Value) -> float:
     return float(value)
 
 
-_PLAIN_READERS: Final[dict[Any, _Reader]] = {
-    str: _read_text,
-    bytes: _read_bytes,
-    bool: _read_bool,
-    float: _read_float,
-}
+_PLAIN_READERS: Final[dict[Any, _Reader]] = {str: _read_text, bytes: _read_bytes, bool: _read_bool, float: _read_float}
 
 # ---- writing
 
@@ -168,7 +151,7 @@ def _record_writer(kind: type[WireRecord]) -> Callable[[WireRecord], bytes]:
     hints = get_type_hints(kind, include_extras=True)
     ordered = sorted(msgspec.structs.fields(kind), key=lambda field: field.encode_name)  # as Go does
     fields = [(pack(field.encode_name), field.name, _writer(hints[field.name])) for field in ordered]
-    head = pack_map_head(len(fields))
+    head = msgpack.pack_map_head(len(fields))
 
     def write(record: WireRecord) -> bytes:
         parts = [head]
@@ -185,14 +168,8 @@ def _writer(hint: Any) -> _Writer:
     if origin is Annotated:
         return pack_int
     if origin is tuple:
-        return _list_writer(_writer(get_args(hint)[0]))
+        write_item = _writer(get_args(hint)[0])
+        return lambda items: msgpack.pack_list_head(len(items)) + b"".join(map(write_item, items))
     if isinstance(hint, type) and not isinstance(hint, types.GenericAlias) and issubclass(hint, WireRecord):
         return _record_writer(hint)
     return pack_raw if hint is bytes else pack
-
-
-def _list_writer(writer: _Writer) -> _Writer:
-    def write(values: tuple[Any, ...]) -> bytes:
-        return pack_list_head(len(values)) + b"".join(map(writer, values))
-
-    return write

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from enum import IntEnum, IntFlag
 from functools import lru_cache
-from typing import ClassVar, Final, NamedTuple, TypeAlias, TypeVar
+from typing import ClassVar, Final, NamedTuple, TypeAlias, TypeVar, get_args
 
 from msgspec import field
 
@@ -57,8 +57,7 @@ class FilterKind(IntEnum):
 
 
 class LeaveIntent(WireRecord, frozen=True):
-    """The node is leaving. If another node sent this, the failed node is declared to have left. `prune` means to forget
-    it at once."""
+    """The node is leaving, or another node declares that the failed node has left. `prune` forgets it at once."""
 
     kind: ClassVar = SerfKind.LEAVE
     ltime: LTime = 0
@@ -199,9 +198,7 @@ SerfMessage: TypeAlias = LeaveIntent | JoinIntent | UserEvent | SerfQuery | Serf
 Payload: TypeAlias = SerfMessage | SerfState | KeyRequest | KeyResponse | WireMember
 P = TypeVar("P", SerfState, KeyRequest, KeyResponse, WireMember)
 
-_CLASS_BY_KIND: Final[dict[int, type[SerfMessage]]] = {
-    kind.kind: kind for kind in (LeaveIntent, JoinIntent, UserEvent, SerfQuery, SerfResponse)
-}
+_CLASS_BY_KIND: Final[dict[int, type[SerfMessage]]] = {cls.kind: cls for cls in get_args(SerfMessage)}
 
 
 class Relay(NamedTuple):
@@ -232,9 +229,8 @@ def decode_serf(data: bytes) -> SerfMessage | Relay | None:
         header, offset = decode(RelayHeader, data, 1)
         if header.dest_addr.port not in range(1 << 16):
             raise CodecError(f"{header.dest_addr.port} is not a port")
-        return Relay(
-            GossipAddress(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[offset:]
-        )
+        to = GossipAddress(ip_text(header.dest_addr.ip), header.dest_addr.port)
+        return Relay(to, header.dest_name, data[offset:])
     kind = _CLASS_BY_KIND.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]
 

@@ -129,8 +129,7 @@ class LocalCoordinate:
         return Coordinate(vec, mine.error, mine.adjustment, height)
 
     def _direction(self, mine: Coordinate, other: Coordinate) -> tuple[list[float], float]:
-        """Return the unit vector away from the other node, and the distance. The direction is random if both are at the
-        same position."""
+        """Return the unit vector away from the other node, which is random at the same position, and the distance."""
         vector = [a - b for a, b in zip(mine.vec, other.vec, strict=True)]
         length = math.hypot(*vector)
         if length > _EPSILON:

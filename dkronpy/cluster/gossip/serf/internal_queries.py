@@ -9,18 +9,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from dkronpy.cluster.gossip.codec import serf_messages
 from dkronpy.cluster.gossip.codec.framing import GossipKeyring, KeyringError
 from dkronpy.cluster.gossip.codec.messages import GossipAddress, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
-from dkronpy.cluster.gossip.codec.serf_messages import (
-    KeyRequest,
-    KeyResponse,
-    SerfQuery,
-    SerfResponse,
-    WireMember,
-    decode_as,
-    encode_serf,
-)
+from dkronpy.cluster.gossip.codec.serf_messages import KeyResponse, SerfQuery, SerfResponse, WireMember, encode_serf
 from dkronpy.cluster.gossip.context import GossipContext, KeyringChanged, NameLost
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.members import MemberTable
@@ -80,27 +73,16 @@ class InternalQueries:
         if name == self._me or entry is None:
             return None
         member = entry.member
-        return encode_serf(
-            WireMember(
-                member.name,
-                ip_bytes(member.addr),
-                member.port,
-                member.tags,
-                member.status,
-                member.protocol_min,
-                member.protocol_max,
-                member.protocol_cur,
-                member.delegate_min,
-                member.delegate_max,
-                member.delegate_cur,
-            )
-        )
+        address = ip_bytes(member.addr), member.port
+        swim_versions = member.protocol_min, member.protocol_max, member.protocol_cur
+        serf_versions = member.delegate_min, member.delegate_max, member.delegate_cur
+        return encode_serf(WireMember(name, *address, member.tags, member.status, *swim_versions, *serf_versions))
 
     def _change_keyring(self, query: SerfQuery, change: Callable[[GossipKeyring, bytes], None]) -> bytes:
         if self._keyring is None:
             return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
         try:
-            change(self._keyring, decode_as(KeyRequest, query.payload).key)
+            change(self._keyring, serf_messages.decode_as(serf_messages.KeyRequest, query.payload).key)
         except (KeyringError, CodecError) as error:
             log.error("%s: %s", query.name, error)
             return encode_serf(KeyResponse(False, str(error)))
@@ -175,7 +157,7 @@ class NameConflictResolver:
 
     def _is_vote_for_self(self, voter: str, payload: bytes) -> bool:
         try:
-            member = decode_as(WireMember, payload)
+            member = serf_messages.decode_as(WireMember, payload)
             return GossipAddress(ip_text(member.addr), member.port) == self._swim.me.address
         except CodecError as error:
             log.warning("can't read the vote of %s: %s", voter, error)

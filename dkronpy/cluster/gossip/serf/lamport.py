@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from typing import Final, Generic, TypeVar
 
-# ---- Lamport clocks, which order events without real time.
-
 _MAX_PLAUSIBLE_TIME: Final = 1 << 62
 
 
@@ -39,8 +37,7 @@ T = TypeVar("T", bound=Hashable)
 
 
 class RecentItems(Generic[T]):
-    """A ring buffer of the items of recent Lamport times. Older items, and items before `min_time`, never count as
-    new."""
+    """A ring buffer of the items of recent Lamport times. Older items, or any before `min_time`, are never new."""
 
     def __init__(self, min_time: int) -> None:
         self.min_time = min_time

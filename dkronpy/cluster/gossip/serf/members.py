@@ -35,10 +35,8 @@ def encode_tags(tags: Mapping[str, str]) -> bytes:
     """Encode tags for gossip. Raises TagsError if they are too large."""
     meta = _TAGS_PREFIX + pack(dict(tags))
     if len(meta) > MAX_META_BYTES:
-        raise TagsError(
-            f"the node's tags need {len(meta)} bytes, {len(meta) - MAX_META_BYTES} more than gossip can carry: "
-            "use fewer or shorter ones"
-        )
+        excess = f"{len(meta) - MAX_META_BYTES} more than gossip can carry"
+        raise TagsError(f"the node's tags need {len(meta)} bytes, {excess}: use fewer or shorter ones")
     return meta
 
 
@@ -53,11 +51,8 @@ def decode_tags(meta: bytes) -> dict[str, str]:
         return {}
     if not isinstance(tags, dict):
         return {}
-    return {
-        key.decode(errors="replace"): value.decode(errors="replace")
-        for key, value in tags.items()
-        if isinstance(value, bytes)
-    }
+    texts = {key: value for key, value in tags.items() if isinstance(value, bytes)}
+    return {key.decode(errors="replace"): value.decode(errors="replace") for key, value in texts.items()}
 
 
 # ---- The cluster's members. Unlike SWIM, serf distinguishes leaving from failing, and remembers members for longer.
@@ -223,15 +218,13 @@ class MemberTable:
     def reap(self) -> None:
         """Forget members that failed or left long ago."""
         now = self._context.now
-        timeouts = {
-            MemberStatus.FAILED: self._profile.reconnect_timeout,
-            MemberStatus.LEFT: self._profile.tombstone_timeout,
-        }
+        profile = self._profile
+        timeouts = {MemberStatus.FAILED: profile.reconnect_timeout, MemberStatus.LEFT: profile.tombstone_timeout}
         for entry in list(self):
             timeout = timeouts.get(entry.status)
             if timeout is not None and now - entry.gone_at > timeout:
                 self._forget(entry)
-        old = now - self._profile.intent_timeout
+        old = now - profile.intent_timeout
         self._intents = {name: intent for name, intent in self._intents.items() if intent.at >= old}
 
     def _forget(self, entry: MemberEntry) -> None:

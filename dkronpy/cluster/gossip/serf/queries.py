@@ -1,5 +1,4 @@
-"""Implements serf's queries, which are requests that gossip spreads to all nodes, and that each node answers
-directly."""
+"""Implements serf's queries: requests that gossip spreads to all nodes, and that each node answers directly."""
 
 from __future__ import annotations
 
@@ -9,22 +8,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
+from dkronpy.cluster.gossip.codec import serf_messages
 from dkronpy.cluster.gossip.codec.messages import GossipAddress, UserMessage, ip_bytes, ip_text
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack, unpack
 from dkronpy.cluster.gossip.codec.records import decode, encode
-from dkronpy.cluster.gossip.codec.serf_messages import (
-    FilterKind,
-    QueryFlags,
-    SerfQuery,
-    SerfResponse,
-    TagFilter,
-    encode_relay,
-    encode_serf,
-)
+from dkronpy.cluster.gossip.codec.serf_messages import FilterKind, QueryFlags, SerfQuery, SerfResponse, TagFilter
 from dkronpy.cluster.gossip.context import GossipContext, QueryAcked, QueryAnswered, QueryClosed
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.lamport import LamportClock, RecentItems
 from dkronpy.cluster.gossip.serf.members import MemberTable
+from dkronpy.cluster.gossip.swim.nodes import SwimNode
 from dkronpy.cluster.gossip.swim.sender import BroadcastQueue
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import MemberStatus
@@ -47,8 +40,6 @@ AnswerCallback: TypeAlias = Callable[[dict[str, bytes]], None]
 
 @dataclass(eq=False, slots=True)
 class _OpenQuery:
-    """An open query of this node."""
-
     id: int
     collect: AnswerCallback | None
     acks: set[str] = field(default_factory=set[str])
@@ -111,7 +102,7 @@ class QueryManager:
             name,
             payload,
         )
-        encoded = encode_serf(query)
+        encoded = serf_messages.encode_serf(query)
         if len(encoded) > MAX_QUERY_BYTES:
             raise ValueError(f"the query has {len(encoded)} bytes, and at most {MAX_QUERY_BYTES} are allowed")
         self._open[query.ltime] = _OpenQuery(query.id, collect)
@@ -179,14 +170,10 @@ class QueryManager:
 
     def _respond(self, query: SerfQuery, flags: int, payload: bytes) -> None:
         response = SerfResponse(query.ltime, query.id, self._swim.me.name, flags, payload)
-        encoded = encode_serf(response)
+        encoded = serf_messages.encode_serf(response)
         if len(encoded) > MAX_RESPONSE_BYTES:
-            log.error(
-                "the answer to %s has %d bytes, and at most %d are allowed",
-                query.name,
-                len(encoded),
-                MAX_RESPONSE_BYTES,
-            )
+            size = len(encoded)
+            log.error("the answer to %s has %d bytes, and at most %d are allowed", query.name, size, MAX_RESPONSE_BYTES)
             return
         if query.source_node == self._swim.me.name:
             self.on_response(response)
@@ -200,12 +187,10 @@ class QueryManager:
         count = min(query.relay_factor, _MAX_RELAYS)
         if not count or len(self._members) < count + 1:
             return
-        relayed = UserMessage(encode_relay(to, query.source_node, encoded))
-        peers = self._swim.nodes.sample(
-            count,
-            lambda node: (
-                node is not self._swim.me and not node.is_gone and node.protocol_max >= _MIN_PROTOCOL_FOR_RELAY
-            ),
-        )
-        for peer in peers:
+        relayed = UserMessage(serf_messages.encode_relay(to, query.source_node, encoded))
+
+        def can_relay(node: SwimNode) -> bool:
+            return node is not self._swim.me and not node.is_gone and node.protocol_max >= _MIN_PROTOCOL_FOR_RELAY
+
+        for peer in self._swim.nodes.sample(count, can_relay):
             self._swim.sender.send_without_broadcasts(peer.address, [relayed], peer)

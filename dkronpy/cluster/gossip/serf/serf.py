@@ -10,23 +10,10 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.cluster.gossip.codec import serf_messages
 from dkronpy.cluster.gossip.codec.framing import GossipKeyring, PushPull
 from dkronpy.cluster.gossip.codec.messages import GossipAddress, Message, MessageType, UserMessage
-from dkronpy.cluster.gossip.codec.serf_messages import (
-    JoinIntent,
-    LeaveIntent,
-    PastEvent,
-    PastEvents,
-    Relay,
-    SerfMessage,
-    SerfQuery,
-    SerfResponse,
-    SerfState,
-    UserEvent,
-    decode_as,
-    decode_serf,
-    encode_serf,
-)
+from dkronpy.cluster.gossip.codec.serf_messages import JoinIntent, LeaveIntent, PastEvent, SerfState, encode_serf
 from dkronpy.cluster.gossip.context import EventReceived, GossipContext, LeaveDone, StartPushPull
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.serf.coordinates import LocalCoordinate
@@ -117,8 +104,7 @@ class Serf:
     # ---- actions of this node
 
     def members(self) -> Sequence[Member]:
-        """Return all known members by name, including this node. The result is the same object until a member
-        changes."""
+        """Return all known members by name, including this node, as the same object until a member changes."""
         return self._members.sorted_by_name()
 
     def suspected(self) -> set[str]:
@@ -141,7 +127,7 @@ class Serf:
         """Send a user event to all members. Raises ValueError if it is too large."""
         if len(name.encode()) + len(payload) > MAX_EVENT_BYTES:
             raise ValueError(f"an event's name and payload may have at most {MAX_EVENT_BYTES} bytes")
-        event = UserEvent(self._event_clock.increment(), name, payload)
+        event = serf_messages.UserEvent(self._event_clock.increment(), name, payload)
         self._on_event(event)
         self._broadcast(self._events, encode_serf(event))
 
@@ -228,32 +214,31 @@ class Serf:
     # ---- serf's messages
 
     def receive(self, body: bytes) -> None:
-        message = decode_serf(body)
-        if isinstance(message, Relay):
-            self._swim.sender.send_without_broadcasts(
-                message.to, [UserMessage(message.body)], self._swim.nodes.get(message.name)
-            )
+        message = serf_messages.decode_serf(body)
+        if isinstance(message, serf_messages.Relay):
+            node = self._swim.nodes.get(message.name)
+            self._swim.sender.send_without_broadcasts(message.to, [UserMessage(message.body)], node)
         elif message is not None:
             queue = self._dispatch(message)
             if queue is not None:
                 self._broadcast(queue, body)
 
-    def _dispatch(self, message: SerfMessage) -> BroadcastQueue | None:
+    def _dispatch(self, message: serf_messages.SerfMessage) -> BroadcastQueue | None:
         """Handle a message. Returns the queue to broadcast it in, or None if it isn't new."""
         match message:
             case LeaveIntent():
                 return self._intents if self._members.handle_leave_intent(message) else None
             case JoinIntent():
                 return self._intents if self._members.handle_join_intent(message) else None
-            case UserEvent():
+            case serf_messages.UserEvent():
                 return self._events if self._on_event(message) else None
-            case SerfQuery():
+            case serf_messages.SerfQuery():
                 return self.queries.broadcasts if self.queries.on_query(message) else None
-            case SerfResponse():
+            case serf_messages.SerfResponse():
                 self.queries.on_response(message)
                 return None
 
-    def _on_event(self, event: UserEvent) -> bool:
+    def _on_event(self, event: serf_messages.UserEvent) -> bool:
         self._event_clock.witness(event.ltime)
         if not self._recent.add(event.ltime, PastEvent(event.name, event.payload), self._event_clock.time):
             return False
@@ -290,40 +275,33 @@ class Serf:
     def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         self._conflicts.on_conflict(node, address)
 
-    def on_ping_answer(self, node: SwimNode, round_trip: int, payload: bytes) -> None:
+    def on_ping_answer(self, node: SwimNode, round_trip: DurationNs, payload: bytes) -> None:
         self._coordinate.observe(node.name, round_trip, payload)
 
     def ack_payload(self) -> bytes:
         return self._coordinate.payload()
 
     def local_state(self) -> bytes:
-        return encode_serf(
-            SerfState(
-                self._clock.time,
-                {entry.member.name: entry.ltime for entry in self._members},
-                tuple(entry.member.name for entry in self._members.with_status(MemberStatus.LEFT)),
-                self._event_clock.time,
-                tuple(PastEvents(ltime, events) for ltime, events in self._recent),
-                self._query_clock.time,
-            )
-        )
+        times = {entry.member.name: entry.ltime for entry in self._members}
+        left = tuple(entry.member.name for entry in self._members.with_status(MemberStatus.LEFT))
+        events = tuple(serf_messages.PastEvents(ltime, of_time) for ltime, of_time in self._recent)
+        state = SerfState(self._clock.time, times, left, self._event_clock.time, events, self._query_clock.time)
+        return encode_serf(state)
 
     def merge_state(self, state: bytes) -> None:
+        remote = serf_messages.decode_as(SerfState, state)
+        # A clock's value is the time of its next event, which has not happened yet.
+        self._clock.witness(remote.ltime - 1)
+        self._event_clock.witness(remote.event_ltime - 1)
+        self._query_clock.witness(remote.query_ltime - 1)
         # Leave messages come first. Otherwise the join times would make them look outdated.
-        remote = decode_as(SerfState, state)
-        for clock, time in (
-            (self._clock, remote.ltime),
-            (self._event_clock, remote.event_ltime),
-            (self._query_clock, remote.query_ltime),
-        ):
-            clock.witness(time - 1)  # A clock's value is the time of its next event, which has not happened yet.
         for name in remote.left_members:  # the time isn't sent, but it was after the member joined
             self._members.handle_leave_intent(LeaveIntent(remote.status_ltimes.get(name, 0) + 1, name))
         for name, ltime in remote.status_ltimes.items():
             self._members.handle_join_intent(JoinIntent(ltime, name))
         for events in remote.events:
             for event in events.events:
-                self._on_event(UserEvent(events.ltime, event.name, event.payload))
+                self._on_event(serf_messages.UserEvent(events.ltime, event.name, event.payload))
 
     # ---- state of this node
 

@@ -148,7 +148,5 @@ def check_versions(remote: Iterable[PushPullNode], local: Iterable[SwimNode]) ->
         greatest = min((versions[offset + 1] for versions in current.values()), default=255)
         for name, versions in current.items():
             if not least <= versions[offset + 2] <= greatest:
-                raise CodecError(
-                    f"{name} uses version {versions[offset + 2]} of {protocol}'s protocol, "
-                    f"but all nodes support only {least} to {greatest}"
-                )
+                used = f"version {versions[offset + 2]} of {protocol}'s protocol"
+                raise CodecError(f"{name} uses {used}, but all nodes support only {least} to {greatest}")

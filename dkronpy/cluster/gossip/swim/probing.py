@@ -7,17 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.cluster.gossip.codec.messages import (
-    GossipAck,
-    GossipAddress,
-    GossipPing,
-    IndirectPing,
-    Nack,
-    NodeState,
-    Suspect,
-    ip_bytes,
-    ip_text,
-)
+from dkronpy.cluster.gossip.codec import messages
+from dkronpy.cluster.gossip.codec.messages import GossipAck, GossipAddress, GossipPing, IndirectPing, ip_bytes
 from dkronpy.cluster.gossip.context import GossipContext, StreamPing, Timer
 from dkronpy.cluster.gossip.profile import GossipProfile
 from dkronpy.cluster.gossip.swim.nodes import NodeTable, SwimNode
@@ -26,8 +17,7 @@ from dkronpy.core.values.units import DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
 
-# ---- Lifeguard's local health awareness: a node that misses answers or is suspected doubts itself before it suspects
-# others.
+# ---- Lifeguard's local health awareness: a node that misses answers or is suspected doubts itself first.
 
 
 class Awareness:
@@ -77,37 +67,27 @@ class _Relayed:
     timer: Timer
 
 
+@dataclass(eq=False, repr=False)
 class Prober:
     """Calls `suspect` with each node that fails a probe. Calls `on_answer` with each node that answers in time, the
     round-trip time, and the answer's payload."""
 
-    def __init__(
-        self,
-        context: GossipContext,
-        profile: GossipProfile,
-        nodes: NodeTable,
-        outlet: PacketSender,
-        awareness: Awareness,
-        me: SwimNode,
-        *,
-        suspect: Callable[[SwimNode], None],
-        on_answer: Callable[[SwimNode, DurationNs, bytes], None],
-        payload: Callable[[], bytes],
-    ) -> None:
-        self._context = context
-        self._profile = profile
-        self._nodes = nodes
-        self._outlet = outlet
-        self._awareness = awareness
-        self._me = me
-        self._suspect = suspect
-        self._on_answer = on_answer
-        self._payload = payload
+    _context: GossipContext
+    _profile: GossipProfile
+    _nodes: NodeTable
+    _sender: PacketSender
+    _awareness: Awareness
+    _me: SwimNode
+    suspect: Callable[[SwimNode], None]
+    on_answer: Callable[[SwimNode, DurationNs, bytes], None]
+    payload: Callable[[], bytes]
+
+    def __post_init__(self) -> None:
         self._probe: _Probe | None = None
         self._relayed: dict[int, _Relayed] = {}
         self._checks: dict[int, Callable[[], None]] = {}
         """Callbacks for answers, by sequence number."""
-        self._sequence = context.rng.randrange(_SEQUENCE_MODULUS)  # makes answers hard to forge
+        self._sequence = self._context.rng.randrange(_SEQUENCE_MODULUS)  # makes answers hard to forge
 
     def start(self) -> None:
         """Start to probe, after a random delay."""
@@ -116,11 +96,10 @@ class Prober:
     # ---- this node's probes
 
     def _probe_next(self) -> None:
+        cutoff = self._context.now - self._profile.gossip_to_the_dead
         node = self._nodes.next_to_probe(
-            lambda node: node is not self._me and not node.is_gone,
-            lambda node: (
-                not node.is_gone or self._context.now - node.state_changed_at <= self._profile.gossip_to_the_dead
-            ),
+            accept=lambda node: node is not self._me and not node.is_gone,
+            keep=lambda node: not node.is_gone or node.state_changed_at >= cutoff,
         )
         if node is None:
             self._context.call_later(self._profile.probe_interval, self._probe_next)
@@ -129,11 +108,11 @@ class Prober:
         timer = self._context.call_later(self._profile.probe_timeout, self._probe_indirectly)
         interval = self._awareness.scaled(self._profile.probe_interval)
         self._probe = _Probe(node, ping, self._context.now, interval, timer)
-        if node.state is NodeState.ALIVE:
-            self._outlet.send(node.address, ping, node)
+        if node.state is messages.NodeState.ALIVE:
+            self._sender.send(node.address, ping, node)
         else:  # tell it about the suspicion, so that it can refute at once
-            suspicion = Suspect(node.incarnation, node.name, self._me.name)
-            self._outlet.send_without_broadcasts(node.address, [ping, suspicion], node)
+            suspicion = messages.Suspect(node.incarnation, node.name, self._me.name)
+            self._sender.send_without_broadcasts(node.address, [ping, suspicion], node)
 
     def check_reachable(self, node: SwimNode, on_result: Callable[..., None]) -> None:
         """Ping a node over UDP and TCP outside the regular rounds. Calls `on_result` once, with the result."""
@@ -147,16 +126,12 @@ class Prober:
 
         timer = self._context.call_later(interval, lambda: done(is_reachable=False))
         self._checks[ping.seq_no] = lambda: done(is_reachable=True)
-        self._outlet.send(node.address, ping, node)
+        self._sender.send(node.address, ping, node)
         self._context.emit(StreamPing(node.address, ping, self._context.now + interval))
 
     def _make_ping(self, target: str) -> GossipPing:
-        me = self._me
-        return GossipPing(self._sequence_number(), target, ip_bytes(me.address.host), me.address.port, me.name)
-
-    def _sequence_number(self) -> int:
         self._sequence = (self._sequence + 1) % _SEQUENCE_MODULUS
-        return self._sequence
+        return GossipPing(self._sequence, target, ip_bytes(self._me.address.host), self._me.address.port, self._me.name)
 
     def _probe_indirectly(self) -> None:
         probe = self._probe
@@ -164,22 +139,14 @@ class Prober:
         node = probe.node
         peers = self._nodes.sample(
             self._profile.indirect_checks,
-            lambda peer: peer is not self._me and peer is not node and peer.state is NodeState.ALIVE,
+            lambda peer: peer is not self._me and peer is not node and peer.state is messages.NodeState.ALIVE,
         )
         for peer in peers:
             nack = peer.protocol_max >= _MIN_PROTOCOL_FOR_NACK
             probe.nacks_expected += nack
-            message = IndirectPing(
-                probe.ping.seq_no,
-                ip_bytes(node.address.host),
-                node.address.port,
-                node.name,
-                nack,
-                probe.ping.source_addr,
-                probe.ping.source_port,
-                probe.ping.source_node,
-            )
-            self._outlet.send(peer.address, message, peer)
+            target = ip_bytes(node.address.host), node.address.port, node.name
+            source = probe.ping.source_addr, probe.ping.source_port, probe.ping.source_node
+            self._sender.send(peer.address, IndirectPing(probe.ping.seq_no, *target, nack, *source), peer)
         # A late timer means that this node is overloaded or was suspended. Others may be, too, so they get more time.
         late = self._context.now - probe.sent - self._profile.probe_timeout
         deadline = probe.sent + probe.interval + late + min(late, probe.interval)
@@ -199,14 +166,13 @@ class Prober:
         missing = probe.nacks_expected - probe.nacks
         self._awareness.change(max(missing, 0) if probe.nacks_expected else 1)
         if self._nodes.get(probe.node.name) is probe.node:
-            self._suspect(probe.node)
+            self.suspect(probe.node)
 
     def _finish(self, probe: _Probe) -> None:
         probe.timer.cancel()
         self._probe = None
-        self._context.call_later(
-            max(0, probe.sent + self._profile.probe_interval - self._context.now), self._probe_next
-        )
+        delay = probe.sent + self._profile.probe_interval - self._context.now
+        self._context.call_later(max(0, delay), self._probe_next)
 
     # ---- answers to this node's pings
 
@@ -218,7 +184,7 @@ class Prober:
             self._finish(probe)
             self._awareness.change(-1)
             if round_trip <= self._profile.probe_timeout:
-                self._on_answer(probe.node, round_trip, ack.payload)
+                self.on_answer(probe.node, round_trip, ack.payload)
             return
         if (callback := self._checks.get(ack.seq_no)) is not None:
             callback()
@@ -226,9 +192,9 @@ class Prober:
         relayed = self._relayed.pop(ack.seq_no, None)
         if relayed is not None:
             relayed.timer.cancel()
-            self._outlet.send(relayed.to, GossipAck(relayed.request.seq_no))
+            self._sender.send(relayed.to, GossipAck(relayed.request.seq_no))
 
-    def on_nack(self, nack: Nack) -> None:
+    def on_nack(self, nack: messages.Nack) -> None:
         """Note that a helping node is reachable, but got no answer from the probed node either."""
         if self._probe is not None and nack.seq_no == self._probe.ping.seq_no:
             self._probe.nacks += 1
@@ -247,30 +213,29 @@ class Prober:
         if ping.node not in ("", self._me.name):
             log.debug("a ping from %s is for %s", sender, ping.node)
             return
-        self._outlet.send(
-            _reply_address(ping, sender), GossipAck(ping.seq_no, self._payload()), self._nodes.get(ping.source_node)
-        )
+        to = _reply_address(ping, sender)
+        self._sender.send(to, GossipAck(ping.seq_no, self.payload()), self._nodes.get(ping.source_node))
 
     def on_indirect_ping(self, request: IndirectPing, sender: GossipAddress) -> None:
         """Ping another node on behalf of the sender."""
         if len(self._relayed) >= _MAX_RELAYED_PINGS:
             log.warning("ignored an indirect ping from %s: there are too many", sender)
             return
-        target = GossipAddress(ip_text(request.target), request.port or self._me.address.port)
+        target = GossipAddress(messages.ip_text(request.target), request.port or self._me.address.port)
         asker = _reply_address(request, sender)
         ping = self._make_ping(request.node)
         timer = self._context.call_later(self._profile.probe_timeout, lambda: self._on_relay_timeout(ping.seq_no))
         self._relayed[ping.seq_no] = _Relayed(request, asker, timer)
-        self._outlet.send(target, ping, self._nodes.get(request.node))
+        self._sender.send(target, ping, self._nodes.get(request.node))
 
     def _on_relay_timeout(self, seq_no: int) -> None:
         relayed = self._relayed.pop(seq_no)
         if relayed.request.nack:
-            self._outlet.send(relayed.to, Nack(relayed.request.seq_no))
+            self._sender.send(relayed.to, messages.Nack(relayed.request.seq_no))
 
 
 def _reply_address(ping: GossipPing | IndirectPing, sender: GossipAddress) -> GossipAddress:
     """Return the address for the answer: the one in the message, or else the sender's."""
     if ping.source_addr and ping.source_port:
-        return GossipAddress(ip_text(ping.source_addr), ping.source_port)
+        return GossipAddress(messages.ip_text(ping.source_addr), ping.source_port)
     return sender

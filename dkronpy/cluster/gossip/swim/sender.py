@@ -7,13 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from dkronpy.cluster.gossip.codec.framing import (
-    COMPOUND_HEADER_BYTES,
-    COMPOUND_LENGTH_BYTES,
-    CRC_HEADER_BYTES,
-    ENCRYPTION_OVERHEAD_BYTES,
-    MAX_COMPOUND_MESSAGES,
-)
+from dkronpy.cluster.gossip.codec import framing
+from dkronpy.cluster.gossip.codec.framing import COMPOUND_LENGTH_BYTES, MAX_COMPOUND_MESSAGES
 from dkronpy.cluster.gossip.codec.messages import GossipAddress, Message, NodeState, encode_message
 from dkronpy.cluster.gossip.context import GossipContext, SendPacket, Timer
 from dkronpy.cluster.gossip.profile import GossipProfile
@@ -207,16 +202,14 @@ class PacketSender:
     def _wants_broadcasts(self, node: SwimNode) -> bool:
         if node.name == self._me or node.state is NodeState.LEFT:
             return False
-        return (
-            node.state is not NodeState.DEAD
-            or self._context.now - node.state_changed_at <= self._profile.gossip_to_the_dead
-        )
+        cutoff = self._context.now - self._profile.gossip_to_the_dead
+        return node.state is not NodeState.DEAD or node.state_changed_at >= cutoff
 
     def _take_broadcasts(self, used: int, count: int) -> list[bytes]:
         """Return up to `count` broadcasts for a datagram that has `used` bytes already."""
-        limit = self._profile.packet_size - COMPOUND_HEADER_BYTES - CRC_HEADER_BYTES - used
+        limit = self._profile.packet_size - framing.COMPOUND_HEADER_BYTES - framing.CRC_HEADER_BYTES - used
         if self._encrypted():
-            limit -= ENCRYPTION_OVERHEAD_BYTES
+            limit -= framing.ENCRYPTION_OVERHEAD_BYTES
         transmits = retransmit_count(self._profile.retransmit_mult, len(self._nodes))
         broadcasts = self.broadcasts.take(limit, COMPOUND_LENGTH_BYTES, transmits)
         limit -= sum(map(len, broadcasts)) + COMPOUND_LENGTH_BYTES * len(broadcasts)

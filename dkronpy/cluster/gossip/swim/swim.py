@@ -1,5 +1,4 @@
-"""Runs the SWIM membership protocol: applies other nodes' reports that a node is alive, suspect or dead, and adds its
-own.
+"""Runs the SWIM membership protocol: exchanges and applies reports that a node is alive, suspect or dead.
 
 Each report carries the node's incarnation, a counter that the node increments to refute older reports about itself. A
 push/pull is an exchange of the full state between two nodes."""
@@ -12,35 +11,14 @@ from typing import Final, Protocol
 
 import msgspec
 
+from dkronpy.cluster.gossip.codec import messages
 from dkronpy.cluster.gossip.codec.framing import MAX_NODES, PushPull
-from dkronpy.cluster.gossip.codec.messages import (
-    Alive,
-    Dead,
-    GossipAck,
-    GossipAddress,
-    GossipPing,
-    IndirectPing,
-    Message,
-    Nack,
-    NodeState,
-    PushPullNode,
-    Suspect,
-    UserMessage,
-    ip_bytes,
-    ip_text,
-)
+from dkronpy.cluster.gossip.codec.messages import Alive, Dead, GossipAddress, NodeState, PushPullNode, Suspect
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.context import GossipContext, StartPushPull
 from dkronpy.cluster.gossip.profile import GossipProfile
-from dkronpy.cluster.gossip.swim.nodes import (
-    MAX_META_BYTES,
-    VERSION_FIELD_BYTES,
-    AddressChange,
-    NodeTable,
-    Suspicion,
-    SwimNode,
-    check_versions,
-)
+from dkronpy.cluster.gossip.swim import nodes
+from dkronpy.cluster.gossip.swim.nodes import MAX_META_BYTES, AddressChange, NodeTable, Suspicion, SwimNode
 from dkronpy.cluster.gossip.swim.probing import Awareness, Prober
 from dkronpy.cluster.gossip.swim.sender import (
     BroadcastSource,
@@ -145,7 +123,8 @@ class Swim:
         """Tell the others that this node is leaving. Calls `done` once that is sent, or if there are no others."""
         self._leaving = True
         gone = Dead(self.me.incarnation, self.me.name, self.me.name)
-        self.me.state, self.me.state_changed_at = NodeState.LEFT, self._context.now
+        self.me.state = NodeState.LEFT
+        self.me.state_changed_at = self._context.now
         self._delegate.on_leave(self.me)
         if self.has_live_peers():
             self.sender.broadcast(gone, self.me.name, done)
@@ -163,25 +142,24 @@ class Swim:
                 self.sender.send_without_broadcasts(node.address, [dead], node)
 
     def has_live_peers(self) -> bool:
-        """Whether any other node is alive."""
         return any(not node.is_gone and node is not self.me for node in self.nodes)
 
     # ---- messages
 
-    def receive(self, message: Message, sender: GossipAddress) -> None:
+    def receive(self, message: messages.Message, sender: GossipAddress) -> None:
         """Handle a message from a datagram. Raises CodecError if it is invalid."""
         match message:  # the most frequent first
             case Alive():
                 self._handle_alive(message, self._validate_alive(message))
-            case UserMessage():
+            case messages.UserMessage():
                 self._delegate.receive(message.body)
-            case GossipPing():
+            case messages.GossipPing():
                 self._prober.on_ping(message, sender)
-            case IndirectPing():
+            case messages.IndirectPing():
                 self._prober.on_indirect_ping(message, sender)
-            case GossipAck():
+            case messages.GossipAck():
                 self._prober.on_ack(message)
-            case Nack():
+            case messages.Nack():
                 self._prober.on_nack(message)
             case Suspect():
                 self._handle_suspect(message)
@@ -196,19 +174,11 @@ class Swim:
 
     def state(self, *, join: bool) -> PushPull:
         """Return this node's state for a push/pull."""
-        nodes = [
-            PushPullNode(
-                node.name,
-                ip_bytes(node.address.host),
-                node.address.port,
-                node.meta,
-                node.incarnation,
-                node.state,
-                node.versions,
-            )
-            for node in self.nodes
-        ]
-        return PushPull(nodes, self._delegate.local_state(), join)
+        entries: list[PushPullNode] = []
+        for node in self.nodes:
+            address = messages.ip_bytes(node.address.host), node.address.port
+            entries.append(PushPullNode(node.name, *address, node.meta, node.incarnation, node.state, node.versions))
+        return PushPull(entries, self._delegate.local_state(), join)
 
     def merge(self, remote: PushPull) -> None:
         """Merge the other side's state. Raises CodecError, and merges nothing, if it is invalid or if some node doesn't
@@ -219,7 +189,7 @@ class Swim:
                 raise CodecError(f"{node.name} is in the unknown state {node.state}")
             alive = Alive(node.incarnation, node.name, node.addr, node.port, node.meta, node.vsn)
             received.append((node, alive, self._validate_alive(alive)))
-        check_versions(remote.nodes, self.nodes)
+        nodes.check_versions(remote.nodes, self.nodes)
         for node, alive, address in received:
             match node.state:
                 case NodeState.ALIVE:
@@ -246,13 +216,12 @@ class Swim:
         if len(alive.meta) > MAX_META_BYTES:
             raise CodecError(f"{alive.node} has {len(alive.meta)} bytes of tags, more than {MAX_META_BYTES}")
         if alive.vsn:
-            if len(alive.vsn) < VERSION_FIELD_BYTES:
+            if len(alive.vsn) < nodes.VERSION_FIELD_BYTES:
                 raise CodecError(f"{alive.node} sent incomplete protocol versions")
-            least = alive.vsn[0]
-            greatest = alive.vsn[1]
+            least, greatest = alive.vsn[:2]
             if not 0 < least <= greatest:
                 raise CodecError(f"{alive.node} supports the impossible versions {least} to {greatest}")
-        return GossipAddress(ip_text(alive.addr), alive.port or self.me.address.port)
+        return GossipAddress(messages.ip_text(alive.addr), alive.port or self.me.address.port)
 
     def _handle_alive(self, alive: Alive, address: GossipAddress) -> None:
         if alive.node == self.me.name:
@@ -279,10 +248,13 @@ class Swim:
         previous_state = node.state
         before = (node.meta, node.address)
         if alive.vsn:
-            node.versions = alive.vsn[:VERSION_FIELD_BYTES]
-        node.incarnation, node.meta, node.address = alive.incarnation, alive.meta, address
+            node.versions = alive.vsn[: nodes.VERSION_FIELD_BYTES]
+        node.incarnation = alive.incarnation
+        node.meta = alive.meta
+        node.address = address
         if previous_state is not NodeState.ALIVE:
-            node.state, node.state_changed_at = NodeState.ALIVE, self._context.now
+            node.state = NodeState.ALIVE
+            node.state_changed_at = self._context.now
         if fresh or previous_state in (NodeState.DEAD, NodeState.LEFT):
             self._delegate.on_join(node)
         elif before != (node.meta, node.address):
@@ -318,14 +290,13 @@ class Swim:
 
     def _handle_own_alive(self, alive: Alive, address: GossipAddress) -> None:
         me = self.me
-        if self._leaving:
-            return
-        if alive.incarnation < me.incarnation:
+        if self._leaving or alive.incarnation < me.incarnation:
             return
         if address != me.address:
             # probably this node itself before its restart: announce a newer incarnation
             if address != self._other_own_address:
-                self._other_own_address, me.incarnation = address, alive.incarnation
+                self._other_own_address = address
+                me.incarnation = alive.incarnation
                 self.announce()
             self._delegate.on_conflict(me, address)
             return
@@ -346,7 +317,8 @@ class Swim:
         else:
             self.sender.broadcast(suspect, node.name)
             node.incarnation = suspect.incarnation
-            node.state, node.state_changed_at = NodeState.SUSPECT, self._context.now
+            node.state = NodeState.SUSPECT
+            node.state_changed_at = self._context.now
             self._start_suspicion(node, suspect.from_)
 
     def _start_suspicion(self, node: SwimNode, accuser: str) -> None:
@@ -415,6 +387,7 @@ class Swim:
         me = self.me
         me.state = NodeState.ALIVE
         me.incarnation = min(me.incarnation + 1, _MAX_INCARNATION)
-        self.sender.broadcast(
-            Alive(me.incarnation, me.name, ip_bytes(me.address.host), me.address.port, me.meta, me.versions), me.name
+        alive = Alive(
+            me.incarnation, me.name, messages.ip_bytes(me.address.host), me.address.port, me.meta, me.versions
         )
+        self.sender.broadcast(alive, me.name)

@@ -53,11 +53,8 @@ class MemberCertificates:
         member_key, intermediate_key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
         usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
         alternative_names = x509.SubjectAlternativeName([_alternative_name(host) for host in all_hosts])
-        chain = [_issue_certificate(member_key, intermediate_key, now + CERTIFICATE_LIFETIME, usage, alternative_names)]
-        chain += [
-            _issue_certificate(intermediate_key, _derive_authority_key(key), _AUTHORITY_VALID_UNTIL, _ca_constraint())
-            for key in all_keys
-        ]
+        chain = [_issue(member_key, intermediate_key, now + CERTIFICATE_LIFETIME, usage, alternative_names)]
+        chain += [_issue_authority(intermediate_key, _derive_authority_key(key)) for key in all_keys]
         private = member_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
         replace_file(self._directory / MEMBER_FILE_NAME, "".join([*chain, private]))
         self._keys = all_keys
@@ -67,12 +64,7 @@ class MemberCertificates:
     def write_authorities(self, keys: Sequence[bytes]) -> None:
         """Write the authorities of these keys. Raises OSError."""
         authorities = [_derive_authority_key(key) for key in keys or [b""]]
-        text = "".join(
-            [
-                _issue_certificate(authority, authority, _AUTHORITY_VALID_UNTIL, _ca_constraint())
-                for authority in authorities
-            ]
-        )
+        text = "".join(_issue_authority(authority, authority) for authority in authorities)
         replace_file(self._directory / AUTHORITIES_FILE_NAME, text)
         self._trusted = frozenset(keys)
 
@@ -92,8 +84,8 @@ def _derive_authority_key(key: bytes) -> _PrivateKey:
     return ec.derive_private_key(int.from_bytes(secret) + 1, ec.SECP256R1())
 
 
-def _ca_constraint() -> x509.BasicConstraints:
-    return x509.BasicConstraints(ca=True, path_length=None)
+def _issue_authority(subject: _PrivateKey, issuer: _PrivateKey) -> str:
+    return _issue(subject, issuer, _AUTHORITY_VALID_UNTIL, x509.BasicConstraints(ca=True, path_length=None))
 
 
 def _alternative_name(host: str) -> x509.GeneralName:
@@ -108,17 +100,10 @@ def _subject_name(key: _PrivateKey) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"dkron {digest[:16]}")])
 
 
-def _issue_certificate(
-    subject: _PrivateKey, issuer: _PrivateKey, until: datetime, *extensions: x509.ExtensionType
-) -> str:
-    builder = x509.CertificateBuilder(
-        _subject_name(issuer),
-        _subject_name(subject),
-        subject.public_key(),
-        x509.random_serial_number(),
-        _VALID_FROM,
-        until,
-    )
+def _issue(subject: _PrivateKey, issuer: _PrivateKey, until: datetime, *extensions: x509.ExtensionType) -> str:
+    """Return a new certificate in PEM format."""
+    builder = x509.CertificateBuilder(_subject_name(issuer), _subject_name(subject), subject.public_key())
+    builder = builder.serial_number(x509.random_serial_number()).not_valid_before(_VALID_FROM).not_valid_after(until)
     for extension in extensions:
         builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
     return builder.sign(issuer, SHA256()).public_bytes(Encoding.PEM).decode()

@@ -80,19 +80,15 @@ class EtcdAdminClient:
         """Return the members that this etcd knows. With `linearizable`, it first catches up with the quorum."""
         if linearizable:
             await self.linearizable_revision()
-        response = await self._call(
-            lambda grpc: rpc.ClusterStub(grpc).MemberList(rpc.MemberListRequest(), timeout=LOCAL_TIMEOUT_SECONDS)
-        )
-        return _convert_members(response.members)
+        request = rpc.MemberListRequest()
+        reply = await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberList(request, timeout=LOCAL_TIMEOUT_SECONDS))
+        return _convert_members(reply.members)
 
     async def add_learner(self, url: str) -> tuple[EtcdMember, ...]:
         """Add a member without a vote, and return the new list of members."""
         request = rpc.MemberAddRequest(peerURLs=[url], isLearner=True)
-        return _convert_members(
-            (
-                await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberAdd(request, timeout=QUORUM_TIMEOUT_SECONDS))
-            ).members
-        )
+        reply = await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberAdd(request, timeout=QUORUM_TIMEOUT_SECONDS))
+        return _convert_members(reply.members)
 
     async def promote(self, member: EtcdMember) -> None:
         """Make a learner a voter. etcd rejects the request until the learner has caught up."""
@@ -142,36 +138,26 @@ class EtcdAdminClient:
 
     async def defragment(self) -> None:
         """Return this member's free space to the file system. The member answers no requests meanwhile."""
-        await self._call(
-            lambda grpc: rpc.MaintenanceStub(grpc).Defragment(
-                rpc.DefragmentRequest(), timeout=FULL_SCAN_TIMEOUT_SECONDS
-            )
-        )
+        request = rpc.DefragmentRequest()
+        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Defragment(request, timeout=FULL_SCAN_TIMEOUT_SECONDS))
 
     async def clear_space_alarms(self) -> None:
         """Let all members accept writes again."""
+        for alarm in (await self._space_alarm(rpc.AlarmRequest.GET)).alarms:
+            await self._space_alarm(rpc.AlarmRequest.DEACTIVATE, alarm.memberID)
 
-        async def alarm(request: rpc.AlarmRequest) -> rpc.AlarmResponse:
-            return await self._call(
-                lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=QUORUM_TIMEOUT_SECONDS)
-            )
-
-        for active in (await alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.GET, alarm=rpc.NOSPACE))).alarms:
-            deactivation = rpc.AlarmRequest(
-                action=rpc.AlarmRequest.DEACTIVATE, memberID=active.memberID, alarm=rpc.NOSPACE
-            )
-            await alarm(deactivation)
+    async def _space_alarm(self, action: int, member_id: int = 0) -> rpc.AlarmResponse:
+        request = rpc.AlarmRequest(action=action, memberID=member_id, alarm=rpc.NOSPACE)
+        return await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=QUORUM_TIMEOUT_SECONDS))
 
     async def read_pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
         """Yield all keys and values at one revision, page by page."""
-        response = await self._range(
-            rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True), FULL_SCAN_TIMEOUT_SECONDS
-        )
+        all_keys = rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True)
+        response = await self._range(all_keys, FULL_SCAN_TIMEOUT_SECONDS)
         # Each request names the end of its range, because with only a limit etcd would scan all later keys.
         for first, end in pairwise([*(pair.key for pair in response.kvs[::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]):
-            page = await self._range(
-                rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision), FULL_SCAN_TIMEOUT_SECONDS
-            )
+            request = rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision)
+            page = await self._range(request, FULL_SCAN_TIMEOUT_SECONDS)
             yield [(pair.key.decode(), pair.value) for pair in page.kvs]
 
     async def _range(self, request: rpc.RangeRequest, seconds: float = QUORUM_TIMEOUT_SECONDS) -> rpc.RangeResponse:

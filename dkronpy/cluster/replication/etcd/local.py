@@ -16,13 +16,8 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from dkronpy.cluster.config import HostPort, NetworkProfile, Settings
-from dkronpy.cluster.replication.data_directory import (
-    ETCD_SOCKET_NAME,
-    DataDirectory,
-    EtcdMember,
-    Membership,
-    ReplicationError,
-)
+from dkronpy.cluster.replication import data_directory
+from dkronpy.cluster.replication.data_directory import DataDirectory, EtcdMember, Membership, ReplicationError
 from dkronpy.cluster.replication.etcd import certificates
 from dkronpy.cluster.replication.etcd.process import EtcdProcess, EtcdProgram, copy_program, find_program
 from dkronpy.cluster.replication.etcd.versions import RELEASES_URL, minor_version, why_incompatible
@@ -36,15 +31,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 START_TIMEOUT_SECONDS: Final = 120.0
-_TIMING_MS_BY_PROFILE: Final = {
-    NetworkProfile.LOCAL: (50, 500),
-    NetworkProfile.LAN: (50, 500),
-    NetworkProfile.WAN: (250, 2500),
-}
-"""etcd's heartbeat interval and election timeout for each network profile."""
 _COMMON_OPTIONS: Final = {
-    "ETCD_LISTEN_CLIENT_URLS": f"unix://{ETCD_SOCKET_NAME}",
-    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{ETCD_SOCKET_NAME}",
+    "ETCD_LISTEN_CLIENT_URLS": f"unix://{data_directory.ETCD_SOCKET_NAME}",
+    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{data_directory.ETCD_SOCKET_NAME}",
     "ETCD_ENABLE_GRPC_GATEWAY": "false",
     "ETCD_LOGGER": "zap",
     "ETCD_LOG_LEVEL": "warn",
@@ -56,8 +45,7 @@ _COMMON_OPTIONS: Final = {
 
 
 class LocalEtcd:
-    """This server's etcd member. `on_end` is called when its process ends. Methods raise ReplicationError and
-    OSError."""
+    """This server's etcd. `on_end` is called when its process ends. Methods raise ReplicationError and OSError."""
 
     def __init__(
         self, settings: Settings, directory: DataDirectory, keys: KeyProvider, on_end: Callable[[], None]
@@ -80,15 +68,12 @@ class LocalEtcd:
     # ---- the program
 
     async def select_program(self, membership: Membership) -> EtcdProgram:
-        """Return the program to run in this cluster."""
         program, _ = await self.select_program_with_warning(membership)
         return program
 
     async def select_program_with_warning(self, membership: Membership) -> tuple[EtcdProgram, str]:
-        """Return the installed program and an empty string, or else the fallback and a warning that says why.
-
-        The fallback also replaces a new version that crashes. If the fallback crashes too, the new version is tried
-        again."""
+        """Return the installed program and an empty string, or else the fallback and a warning that says why. The
+        fallback also replaces a new version that crashes. If the fallback crashes too, the new one is tried again."""
         try:
             installed = await _find_compatible_program(self._settings.etcd, membership)
         except ReplicationError as error:
@@ -129,8 +114,7 @@ class LocalEtcd:
             )
 
     async def save_fallback_program(self) -> None:
-        """Copy the running program as the fallback. The store works without one, so each version gets only one
-        attempt."""
+        """Copy the running program as the fallback. The store works without one, so a failure is not retried."""
         process = self.process
         if process.executable is None or process.version == self._copied_version or process.is_disk_full():
             return
@@ -151,9 +135,8 @@ class LocalEtcd:
             try:
                 bind_socket(address.host, address.port).close()
             except OSError as error:
-                raise ReplicationError(
-                    f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"
-                ) from error
+                fix = "choose another port with --etcd-port"
+                raise ReplicationError(f"etcd can't listen on {address}: {error.strerror}; {fix}") from error
 
     async def _resolve_listen_address(self) -> HostPort:
         """Return the IP address and port to listen on. etcd accepts no host name there."""
@@ -168,11 +151,10 @@ class LocalEtcd:
 
     def _options(self, version: str, proxy: str) -> dict[str, str]:
         """Return the options for which a running member has to restart."""
-        settings = self._settings
-        heartbeat, election = _TIMING_MS_BY_PROFILE[settings.profile]
+        is_wan = self._settings.profile is NetworkProfile.WAN
         experimental = "EXPERIMENTAL_" if minor_version(version) < (3, 6) else ""
         return _COMMON_OPTIONS | {
-            "ETCD_NAME": settings.node_name,
+            "ETCD_NAME": self._settings.node_name,
             "ETCD_DATA_DIR": self._directory.etcd_data.name,
             "ETCD_INITIAL_ADVERTISE_PEER_URLS": self.url,
             "ETCD_PEER_CERT_FILE": certificates.MEMBER_FILE_NAME,
@@ -180,9 +162,9 @@ class LocalEtcd:
             "ETCD_PEER_TRUSTED_CA_FILE": certificates.AUTHORITIES_FILE_NAME,
             "ETCD_PEER_CLIENT_CERT_AUTH": "true",
             f"ETCD_{experimental}PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",  # connections may come through NAT
-            "ETCD_HEARTBEAT_INTERVAL": str(heartbeat),
-            "ETCD_ELECTION_TIMEOUT": str(election),
-            "ETCD_QUOTA_BACKEND_BYTES": str(settings.etcd_quota),
+            "ETCD_HEARTBEAT_INTERVAL": "250" if is_wan else "50",  # milliseconds
+            "ETCD_ELECTION_TIMEOUT": "2500" if is_wan else "500",
+            "ETCD_QUOTA_BACKEND_BYTES": str(self._settings.etcd_quota),
             "HTTPS_PROXY": proxy,
             "DKRON_ETCD_TRUSTS": certificates.fingerprint_keys(self._keys()),
         }
@@ -204,17 +186,15 @@ class LocalEtcd:
     async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
         """Start etcd, with `new` as the first member of a cluster. An etcd without data only starts if `membership`
         lists exactly the current members."""
-        me = self._settings.node_name
         listen_address = await self._resolve_listen_address()
         self.renew_certificate(membership.seats)
         self._certificates.write_authorities(self._keys())
-        (self._directory.etcd / ETCD_SOCKET_NAME).unlink(missing_ok=True)  # an etcd that was killed leaves it
-        others = [
-            f"{member.name or member.id}={member.url}" for member in membership.seats if member.id != membership.seat
-        ]
+        # An etcd that was killed leaves its socket behind.
+        (self._directory.etcd / data_directory.ETCD_SOCKET_NAME).unlink(missing_ok=True)
+        others = [f"{peer.name or peer.id}={peer.url}" for peer in membership.seats if peer.id != membership.seat]
         at_start = {
             "ETCD_LISTEN_PEER_URLS": f"https://{listen_address}",
-            "ETCD_INITIAL_CLUSTER": ",".join([f"{me}={self.url}", *others]),
+            "ETCD_INITIAL_CLUSTER": ",".join([f"{self._settings.node_name}={self.url}", *others]),
             "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
             "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
         }
@@ -249,9 +229,8 @@ async def _find_compatible_program(name: str, membership: Membership) -> EtcdPro
 
     A member that is already upgraded may keep its version, even if a member with an older version has joined since."""
     program = await asyncio.to_thread(find_program, name)
-    is_already_upgraded = program.version == membership.proven and minor_version(program.version) >= minor_version(
-        membership.version
-    )
+    is_proven = program.version == membership.proven
+    is_already_upgraded = is_proven and minor_version(program.version) >= minor_version(membership.version)
     if not is_already_upgraded and (problem := why_incompatible(program.version, membership.version)):
         raise ReplicationError(problem)
     return program

@@ -1,5 +1,4 @@
-"""Finds the etcd program and manages its process. The process survives a crash of the agent, and the next agent adopts
-it."""
+"""Finds the etcd program and manages its process, which survives a crash of the agent and is then adopted."""
 
 from __future__ import annotations
 
@@ -16,6 +15,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from subprocess import DEVNULL, PIPE
 from typing import Final
 
 from dkronpy.cluster.replication.data_directory import ReplicationError
@@ -85,11 +85,8 @@ def copy_program(path: str, copy: Path) -> None:
 
 @functools.lru_cache(maxsize=4)
 def _read_version(path: str, *_cache_key: int) -> str:
-    command = [path, "--version"]
-    devnull = subprocess.DEVNULL
-    with subprocess.Popen(
-        command, env=_inherited_environment(), stdin=devnull, stdout=subprocess.PIPE, stderr=devnull
-    ) as process:
+    environment = _inherited_environment()
+    with subprocess.Popen([path, "--version"], env=environment, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL) as process:
         timer = threading.Timer(30, process.kill)  # Popen's own limit polls with sleeps, which fail under libfaketime
         timer.start()
         output, _ = process.communicate()
@@ -101,8 +98,7 @@ def _read_version(path: str, *_cache_key: int) -> str:
 
 
 def _inherited_environment() -> dict[str, str]:
-    """Return the few variables that etcd inherits. Variables meant for another etcd on this machine must not reach
-    it."""
+    """Return the few variables that etcd inherits. Others might be meant for another etcd on this machine."""
     return {name: os.environ[name] for name in ("PATH", "GOMAXPROCS", "ETCD_UNSUPPORTED_ARCH") if name in os.environ}
 
 
@@ -110,8 +106,7 @@ def _inherited_environment() -> dict[str, str]:
 
 
 class EtcdProcess:
-    """The etcd process that runs in `directory`. Options are passed as environment variables, which all versions
-    accept."""
+    """The etcd process in `directory`. Options are passed as environment variables, which all versions accept."""
 
     def __init__(self, directory: Path, on_end: Callable[[], None]) -> None:
         self._directory = directory
@@ -165,7 +160,7 @@ class EtcdProcess:
                 [program.path],
                 cwd=self._directory,
                 env=environment,
-                stdin=subprocess.DEVNULL,
+                stdin=DEVNULL,
                 stdout=output,
                 stderr=output,
                 start_new_session=True,

@@ -10,8 +10,8 @@ MIN_ETCD_VERSION: Final = "3.4"
 RELEASES_URL: Final = "https://github.com/etcd-io/etcd/releases"
 """Where etcd's makers publish every version, as a program that runs on any Linux."""
 INSTALL_ADVICE: Final = (
-    f"install etcd {MIN_ETCD_VERSION} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
-    f"by unpacking it from {RELEASES_URL} and naming it with --etcd"
+    f"install etcd {MIN_ETCD_VERSION} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, "
+    f"and elsewhere by unpacking it from {RELEASES_URL} and naming it with --etcd"
 )
 
 _FIRST_SAFE_RELEASES: Final = {
@@ -59,15 +59,14 @@ def why_incompatible(program: str, cluster: str) -> str | None:
     next_minor = (first, second + 1)
     program_minor = minor_version(program)
     prerequisite = _required_release(cluster, _UPGRADE_PREREQUISITES)
+    first_safe = _required_release(program, _FIRST_SAFE_RELEASES)
     if program_minor not in (current, next_minor):
         rule = "etcd only moves up, by one minor version at a time"
         advised = next_minor if program_minor > current and not prerequisite else current
     elif program_minor == next_minor and prerequisite:
         rule = f"all servers need {prerequisite} or later before any of them moves to {first}.{second + 1}"
         advised = current
-    elif (first_safe := _required_release(program, _FIRST_SAFE_RELEASES)) and first_safe != _required_release(
-        cluster, _FIRST_SAFE_RELEASES
-    ):
+    elif first_safe and first_safe != _required_release(cluster, _FIRST_SAFE_RELEASES):
         rule = f"the releases before {first_safe} have faults that can break the store"
         advised = program_minor
     else:

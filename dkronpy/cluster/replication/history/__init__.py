@@ -1,2 +1,1 @@
-"""Replicates the history of executions. Each server keeps a full SQLite copy, and updates it from a log in the
-store."""
+"""Replicates the history of executions. Each server updates its full SQLite copy from a log in the store."""

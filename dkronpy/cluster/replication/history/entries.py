@@ -86,13 +86,10 @@ def execution_key_of(chunk: OutputChunk) -> ExecutionKey:
 
 
 def drop_truncated_chunks(runs: WriteRuns) -> WriteRuns:
-    """Return the change without the output chunks that would be truncated at once: only the end of an output is
-    kept."""
+    """Return the change without the chunks that would be truncated at once: only the end of an output is kept."""
     ends: dict[ExecutionKey, int] = {}
-    for chunk in runs.chunks:
-        if chunk.data:
-            ends[execution_key_of(chunk)] = max(ends.get(execution_key_of(chunk), 0), chunk.offset + len(chunk.data))
-    kept = [
-        c for c in runs.chunks if c.data and c.offset + len(c.data) > ends[execution_key_of(c)] - runs.limits[c.job]
-    ]
+    chunks = [(chunk, execution_key_of(chunk), chunk.offset + len(chunk.data)) for chunk in runs.chunks if chunk.data]
+    for _, key, end in chunks:
+        ends[key] = max(ends.get(key, 0), end)
+    kept = [chunk for chunk, key, end in chunks if end > ends[key] - runs.limits[chunk.job]]
     return WriteRuns(runs.executions, kept, runs.limits)

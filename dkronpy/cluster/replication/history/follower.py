@@ -1,7 +1,6 @@
 """Keeps a server's history file up to date: from the replication log if possible, or else with a peer's copy.
 
-Each server publishes its position in the log as a checkpoint, so that entries are only deleted once they are
-applied."""
+Each server publishes its position in the log as a checkpoint, so that only applied entries are deleted."""
 
 from __future__ import annotations
 
@@ -132,9 +131,8 @@ class LogFollower:
                 self._position = None
                 return
             self._position, applied = await self._file.apply(entries)
-            self.last_own_part = next(
-                (entry for entry in reversed(applied) if entry.part.server == self._name), self.last_own_part
-            )
+            own_parts = (entry for entry in reversed(applied) if entry.part.server == self._name)
+            self.last_own_part = next(own_parts, self.last_own_part)
         if self._position >= head:
             self._behind_since = None
             self._up_to_date.set()
@@ -189,9 +187,8 @@ class LogFollower:
 
     async def _maintain(self) -> None:
         late = self._behind_since is not None and time.monotonic() - self._behind_since > MAX_LAG_SECONDS
-        if late and any(
-            checkpoint > (self._position or START_POSITION) for checkpoint in self.log.checkpoints.values()
-        ):
+        position = self._position or START_POSITION
+        if late and any(checkpoint > position for checkpoint in self.log.checkpoints.values()):
             self._up_to_date.clear()
         await self._look_for_damage()
         try:

@@ -76,8 +76,7 @@ class ReplicatedHistory(SqliteHistory):
         self._workers: _LogWorkers | None = None
         """The workers that accept writes, unless the server is alone."""
         self._started_workers: _LogWorkers | None = None
-        """The workers that `run` may run. Writes are queued from an earlier moment, while the file is being
-        prepared."""
+        """The workers that `run` may run. Writes are already queued earlier, while the file is being prepared."""
         self._switched = asyncio.Event()
         self._file_lock = asyncio.Lock()
         """Held by whoever applies the log to the file or moves the file to another era."""
@@ -128,8 +127,7 @@ class ReplicatedHistory(SqliteHistory):
         self._start()
 
     def detach(self) -> None:
-        """Forget the log, because this server discards its store. The next store may have a different log of the same
-        era."""
+        """Forget the log when the store is discarded. The next store may have a different log of the same era."""
         self._switch(None)
         self._file.has_diverged = False
         self.up_to_date.clear()
@@ -259,8 +257,8 @@ class ReplicatedHistory(SqliteHistory):
             elif isinstance(change, WriteRuns):
                 self._pruner.mark_changed(execution.job for execution in change.executions)
                 for key in {*map(execution_key_of, change.chunks), *(execution.key for execution in change.executions)}:
-                    for grew in self._listeners:
-                        grew(key)
+                    for listener in self._listeners:
+                        listener(key)
 
     def _on_replaced(self) -> None:
         self._pruner.check_all()

@@ -19,19 +19,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.storage.store.contract import (
-    Delete,
-    Guard,
-    OutcomeUnknownError,
-    Put,
-    Store,
-    StoreConflictError,
-    StoreEntry,
-    StoreError,
-    StoreEvent,
-    StoreUnavailableError,
-    split_into_commits,
-)
+from dkronpy.storage.store import contract
+from dkronpy.storage.store.contract import Delete, Guard, Put, Store, StoreEntry, StoreEvent, split_into_commits
 
 log = logging.getLogger(__name__)
 
@@ -99,9 +88,9 @@ class HistoryLog:
         root = f"{KEY_PREFIX}{quote(era, safe='')}/"
         self._entry_prefix = f"{root}log/"
         self._position_prefix = f"{root}at/"
-        self._head_key, self._tail_key, self._checkpoint_prefix = (
-            self._position_prefix + name for name in ("head", "tail", "server/")
-        )
+        self._head_key = f"{self._position_prefix}head"
+        self._tail_key = f"{self._position_prefix}tail"
+        self._checkpoint_prefix = f"{self._position_prefix}server/"
         self._origin_key = f"{self._position_prefix}origin"
         self.era = era
         self.is_loaded = False
@@ -138,7 +127,7 @@ class HistoryLog:
                     for event in events:
                         self._apply_change(event)
                     self.notify_waiters()
-            except StoreError as error:  # the mirror reports the store's faults
+            except contract.StoreError as error:  # the mirror reports the store's faults
                 log.debug("can't watch the history's log, trying again: %s", error)
                 await asyncio.sleep(RETRY_DELAY_SECONDS)
 
@@ -168,7 +157,8 @@ class HistoryLog:
         elif change.key == self._origin_key:
             self.origin = _decode(change.value)
         elif change.key.startswith(self._checkpoint_prefix):
-            self.checkpoints[name], self._checkpoint_times[name] = _decode(change.value), time.monotonic()
+            self.checkpoints[name] = _decode(change.value)
+            self._checkpoint_times[name] = time.monotonic()
 
     async def read(self, after: int) -> list[tuple[int, bytes]]:
         """Return the first entries that are left after this number, with their numbers."""
@@ -207,11 +197,11 @@ class HistoryLog:
             while True:
                 try:
                     revision = await self._store.commit([guard], [head, Put(self._key(position.number), entry)])
-                except (OutcomeUnknownError, StoreUnavailableError) as error:
+                except (contract.OutcomeUnknownError, contract.StoreUnavailableError) as error:
                     log.debug("can't add to the history's log, trying again: %s", error)
-                    outcome_unknown |= isinstance(error, OutcomeUnknownError)
+                    outcome_unknown |= isinstance(error, contract.OutcomeUnknownError)
                     await asyncio.sleep(RETRY_DELAY_SECONDS)
-                except StoreConflictError:
+                except contract.StoreConflictError:
                     break
                 else:
                     self._appended = position.number, entry
@@ -229,10 +219,8 @@ class HistoryLog:
 
     async def trim(self, members: Collection[str]) -> None:
         """Delete the entries that no server needs."""
-        now = time.monotonic()
-        present = [
-            name for name, written_at in self._checkpoint_times.items() if now - written_at < ABSENT_AFTER_SECONDS
-        ]
+        cutoff = time.monotonic() - ABSENT_AFTER_SECONDS
+        present = [name for name, written_at in self._checkpoint_times.items() if written_at > cutoff]
         goal = find_trim_position(self.head, self.tail, self.checkpoints, members, present)
         while self.tail.number < goal.number:
             # The guard and the new tail take two of the commit's parts.
@@ -241,7 +229,7 @@ class HistoryLog:
             deletes = [Delete(self._key(number)) for number in range(self.tail.number + 1, last + 1)]
             try:
                 revision = await self._store.commit([self._guard(self._tail_key)], [tail, *deletes])
-            except StoreConflictError:
+            except contract.StoreConflictError:
                 return  # another server is trimming
             self._apply_change(StoreEvent(tail.key, tail.value, revision))
             self.notify_waiters()

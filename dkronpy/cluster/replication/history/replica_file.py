@@ -7,11 +7,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import sqlite3
 from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from sqlite3 import Connection, DataError, IntegrityError
 from typing import Final
 
 import msgspec
@@ -34,14 +34,7 @@ _REPLICATION_TABLES: Final = {
 }
 """The extra tables of a replicated file. `log_place` has the file's position in the log. `log_part` holds the parts of
 incomplete batches. `log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
-_INVALID_CHANGE_ERRORS: Final = (
-    ArithmeticError,
-    LookupError,
-    TypeError,
-    ValueError,
-    sqlite3.DataError,
-    sqlite3.IntegrityError,
-)
+_INVALID_CHANGE_ERRORS: Final = (ArithmeticError, LookupError, TypeError, ValueError, DataError, IntegrityError)
 """Errors that come from a change itself, and so are the same on every server."""
 
 ChangeResult = int | HistoryRejectedError | None
@@ -109,7 +102,7 @@ class ReplicaFile:
     async def attach_to_log(self, era: str, position: LogPosition = START_POSITION) -> None:
         """Set the file's era and log position, after all writes that were accepted before."""
 
-        def work(connection: sqlite3.Connection) -> None:
+        def work(connection: Connection) -> None:
             _drop_tables(connection)
             for table, columns in _REPLICATION_TABLES.items():
                 connection.execute(f"CREATE TABLE {table} ({columns})")
@@ -122,8 +115,7 @@ class ReplicaFile:
         await self._database.write(_drop_tables)
 
     async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
-        """Apply the numbered entries that the file lacks, in one transaction. Return the new position and the applied
-        parts."""
+        """Apply the numbered entries that the file lacks, in one transaction. Return its position and the new parts."""
         position, parts = await self._database.write(lambda connection: _apply(connection, entries))
         self._on_applied([change for part in parts for change in part.changes])
         return position, parts
@@ -133,15 +125,12 @@ class ReplicaFile:
         return self._database.freeze(_read_state)
 
     async def discard_copy(self) -> None:
-        """Delete what has arrived of a copy."""
         await _delete(self.download_path)
 
     async def is_chosen(self) -> bool:
-        """Whether `choice_marker` exists."""
         return await asyncio.to_thread(os.path.exists, self.choice_marker)
 
     async def discard_choice(self) -> None:
-        """Delete `choice_marker`."""
         await _delete(self.choice_marker)
 
     async def read_state_of_copy(self) -> ReplicaState | None:
@@ -160,9 +149,8 @@ class ReplicaFile:
         await self.replace(era)
 
     async def replace(self, era: str) -> None:
-        """Replace the file with the downloaded copy, which belongs to `era`. The old file is kept as PATH.damaged if it
-        is damaged, or as PATH.old if it may have runs that the copy lacks. A cancellation waits until the swap is
-        done."""
+        """Replace the file with the downloaded copy of `era`. The old file is kept as PATH.damaged if it is damaged, or
+        as PATH.old if it may have runs that the copy lacks. A cancellation waits until the swap is done."""
         replacing = asyncio.create_task(self._replace(era))
         try:
             await asyncio.shield(replacing)
@@ -220,7 +208,7 @@ async def _delete(path: Path) -> None:
 # ---- Functions that run in the database's threads.
 
 
-def _read_state(connection: sqlite3.Connection) -> ReplicaState | None:
+def _read_state(connection: Connection) -> ReplicaState | None:
     tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE name LIKE 'log%'")}
     if "log_place" not in tables:
         return None
@@ -230,18 +218,16 @@ def _read_state(connection: sqlite3.Connection) -> ReplicaState | None:
     return ReplicaState(era, LogPosition(number, size), None if last is None else last[0])
 
 
-def _has_runs(connection: sqlite3.Connection) -> bool:
+def _has_runs(connection: Connection) -> bool:
     return connection.execute("SELECT 1 FROM execution LIMIT 1").fetchone() is not None
 
 
-def _drop_tables(connection: sqlite3.Connection) -> None:
+def _drop_tables(connection: Connection) -> None:
     for table in _REPLICATION_TABLES:
         connection.execute(f"DROP TABLE IF EXISTS {table}")
 
 
-def _apply(
-    connection: sqlite3.Connection, entries: Sequence[tuple[int, bytes]]
-) -> tuple[LogPosition, list[AppliedPart]]:
+def _apply(connection: Connection, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPosition, list[AppliedPart]]:
     position = LogPosition(*connection.execute("SELECT number, size FROM log_place").fetchone())
     applied: list[AppliedPart] = []
     for number, entry in entries:
@@ -259,22 +245,21 @@ def _apply(
     return position, applied
 
 
-def _assemble_batch(connection: sqlite3.Connection, part: BatchPart) -> bytes | None:
+def _assemble_batch(connection: Connection, part: BatchPart) -> bytes | None:
     """Return the whole batch if this part completes it. Otherwise keep the part."""
     if part.count == 1:
         return part.data
     connection.execute("DELETE FROM log_part WHERE server = ? AND batch <> ?", (part.server, part.batch))
     if part.index < part.count - 1:
-        connection.execute(
-            "REPLACE INTO log_part VALUES (?, ?, ?, ?)", (part.server, part.batch, part.index, part.data)
-        )
+        row = part.server, part.batch, part.index, part.data
+        connection.execute("REPLACE INTO log_part VALUES (?, ?, ?, ?)", row)
         return None
     rows = connection.execute("SELECT data FROM log_part WHERE server = ? ORDER BY part", (part.server,)).fetchall()
     connection.execute("DELETE FROM log_part WHERE server = ?", (part.server,))
     return b"".join([*(data for (data,) in rows), part.data]) if len(rows) == part.index else None
 
 
-def _apply_change(connection: sqlite3.Connection, change: HistoryChange) -> ChangeResult:
+def _apply_change(connection: Connection, change: HistoryChange) -> ChangeResult:
     """Apply one change. Every server skips an invalid change, which would otherwise block the log forever."""
     connection.execute("SAVEPOINT change")
     try:

@@ -24,12 +24,10 @@ class ReplicaResync:
     _file: ReplicaFile
     _peer_addresses: Callable[[], Mapping[str, str]]
     _on_progress: Callable[[str], None]
-
-    def __post_init__(self) -> None:
-        self.missing_entry = 0
-        """The number of an entry that the log has lost. A file needs to have it already."""
-        self._has_asked_operator = False
-        """Whether the last attempt has failed, with a message that asks an operator to choose a file."""
+    missing_entry: int = 0
+    """The number of an entry that the log has lost. A file needs to have it already."""
+    _has_asked_operator: bool = False
+    """Whether the last attempt has failed, with a message that asks an operator to choose a file."""
 
     @property
     def _required_entry(self) -> int:
@@ -38,20 +36,18 @@ class ReplicaResync:
 
     async def find_position(self) -> LogPosition | None:
         """Return the file's position if the log continues from there, or else None."""
-        file = self._file
         try:
-            with file.recording_damage():
-                state = await file.read_state()
+            with self._file.recording_damage():
+                state = await self._file.read_state()
         except HistoryDamagedError:  # `replace_file` reports it
             return None
         if state is None or state.era != self._log.era:
             return None
-        file.has_diverged = file.has_diverged or await self._has_diverged(state)
-        return None if file.has_diverged or state.position.number < self._required_entry else state.position
+        self._file.has_diverged = self._file.has_diverged or await self._has_diverged(state)
+        return None if self._file.has_diverged or state.position.number < self._required_entry else state.position
 
     async def _has_diverged(self, state: ReplicaState) -> bool:
-        """Return whether a file has entries that the log never had, or lost when disks were restored from older
-        copies."""
+        """Return whether a file has entries that the log never had, or lost when disks were restored."""
         position = state.position
         await self._log.load()  # a file can be ahead of the watch
         if position.number < self._log.origin.number or not self._log.may_contain(position):
@@ -65,22 +61,21 @@ class ReplicaResync:
 
         The marker only counts after this server has asked for it. An earlier marker may be months old, and would
         replace the history of servers that merely don't answer yet."""
-        file = self._file
         reasons = list[str]()
         if not self._has_asked_operator:
-            await file.discard_choice()
-        chosen = await file.is_chosen()  # so that every other server is asked after the choice
+            await self._file.discard_choice()
+        chosen = await self._file.is_chosen()  # so that every other server is asked after the choice
         addresses = self._peer_addresses()
         for source in sorted(addresses, key=lambda name: self._log.checkpoints.get(name, START_POSITION), reverse=True):
             try:
                 await self._fetch(fetch, source, addresses[source])
             except HistoryError as error:
                 reasons.append(f"{source} ({error})")
-                await file.discard_copy()
+                await self._file.discard_copy()
             else:
                 # If the log was restarted meanwhile, this marks the old file as diverged, so that a backup is kept.
                 await self.find_position()
-                await file.replace(self._log.era)
+                await self._file.replace(self._log.era)
                 log.info("copied the history from %s", source)
                 break
         else:
@@ -89,7 +84,7 @@ class ReplicaResync:
                 raise HistoryError(self._describe_failure(reasons))
             await self._make_origin()
         self._has_asked_operator = False
-        await file.discard_choice()
+        await self._file.discard_choice()
 
     async def _fetch(self, fetch: FetchFile, source: str, address: str) -> None:
         if not address:

@@ -159,8 +159,8 @@ async def _receive(transfer: _Transfer, path: Path, progress: ProgressCallback) 
             if not data:
                 raise HistoryError("its file is shorter than it should be")
             transfer.send(ChunkAck())
-            received = received + len(data)
-            chunks = chunks + 1
+            received += len(data)
+            chunks += 1
             await asyncio.to_thread(_write, copy, data, flush=received >= size or not chunks % _CHUNKS_PER_FLUSH)
 
 

@@ -73,10 +73,8 @@ class HistoryLogWriter:
                     break
                 for result in results:
                     _resolve(self._pending.popleft().future, result)
-                if (
-                    sum(pending.runs for pending in batch) > 1
-                    and sum(len(pending.data) for pending in batch) < _SMALL_BATCH_BYTES
-                ):
+                has_several_runs = sum(pending.runs for pending in batch) > 1
+                if has_several_runs and sum(len(pending.data) for pending in batch) < _SMALL_BATCH_BYTES:
                     await asyncio.sleep(BATCH_DELAY_SECONDS)
 
     def _next_batch(self) -> list[_PendingChange]:

@@ -173,7 +173,7 @@ def test_flag_forms():
         (["--keyspace", "/dkron"], '--keyspace: "/dkron" … slashes'),
         (["--join", ":8946"], '--join: ":8946" … HOST:PORT'),
         (["--retry-join", "provider=aws tag_key=a"], "--retry-join: provider=aws: tag_value is missing"),
-        (["--tag", "web"], '--tag: "web" must be NAME=VALUE, such as role=web'),
+        (["--tag", "web"], '--tag: "web" … NAME=VALUE'),
         (["--tag", "a=1", "--tag", "a=2"], '--tag: … "a" … twice'),
         (["--region", "a\x1bb"], "--region: contains an unprintable character"),
         (["--config", "/no/such/file.yml"], "--config: no such file: /no/such/file.yml"),

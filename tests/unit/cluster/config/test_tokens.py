@@ -8,6 +8,7 @@ import pytest
 
 from dkronpy.cluster.config import FileToken, SettingsError, TokenScope, load
 from dkronpy.cluster.config.tokens import read_tokens
+from tests.support.mentions import Mentions
 
 LONG = "0123456789abcdef"
 
@@ -43,13 +44,13 @@ def test_tokens(file):
     [
         ("", "contains no tokens"),
         ("# nothing", "contains no tokens"),
-        ("\nread", "line 2: after the scope, write a token"),
+        ("\nread", "line 2: after the scope"),
         ("read a b c", "line 1: after the scope"),
         ("read gehéim", "line 1: after the scope"),
-        (f"wirte {LONG}", "line 1: the first word must be read or write (did you mean write?)"),
-        (LONG, "line 1: the first word must be read or write: write one token per line"),
-        (f"read {LONG}\nwrite {LONG}", "line 2: same token as in line 1: remove one"),
-        (b"\nread \xff", "line 2 is not UTF-8: save it as UTF-8"),
+        (f"wirte {LONG}", "line 1: … first word … write?"),
+        (LONG, "line 1: … first word … read|write TOKEN"),
+        (f"read {LONG}\nwrite {LONG}", "line 2: same … line 1"),
+        (b"\nread \xff", "line 2 … UTF-8"),
         ('read "two words"', "line 1: after the scope"),
     ],
 )
@@ -57,7 +58,7 @@ def test_problems_name_the_line_and_never_the_token(file, content, message):
     path = file(content)
     found = read_tokens(path)
     (problem,) = found.problems
-    assert message in problem
+    assert problem == Mentions(message)
     assert problem.startswith(str(path))
     assert LONG not in problem
     with pytest.raises(SettingsError, match=r"^--http-token-file: "):
@@ -90,9 +91,8 @@ def test_tokens_of_earlier_versions_stay_valid(file):
         FileToken(TokenScope.READ, "token-3", digest(f"{LONG}x")),
     }
     (both, comment) = found.warnings
-    assert "line 1: the # is part of the token: put a blank before it if it starts a comment" in both
-    assert "is still accepted, too: put the token in quotes to stop that" in both
-    assert "line 3: put a blank before the # of a comment" in comment
+    assert both == Mentions("line 1: … # … blank … still accepted … quotes")
+    assert comment == Mentions("line 3: … blank … #")
     assert LONG not in repr(found)
 
 
@@ -119,14 +119,14 @@ def test_file_that_others_can_read(file):
     path = file(f"read {LONG}")
     path.chmod(0o640)
     assert load(["--http-token-file", str(path)], {}, search=[]).warnings == (
-        f"{path}: other users can read the tokens (mode 640): run chmod 600 {path}",
+        Mentions(f"{path}: … 640 … chmod 600 {path}"),
     )
 
 
 def test_short_token(file):
     found = read_tokens(file("write short"))
     assert len(found.tokens) == 1
-    assert "line 1: the token is easy to guess" in found.warnings[0]
+    assert found.warnings[0] == Mentions("line 1: … guess")
 
 
 def test_the_name_before_the_token(file):

@@ -43,7 +43,7 @@ class Connections:
         self._server = server
         self._up: set[str] = set()
 
-    def connected(self) -> list[str]:
+    def connected_peers(self) -> list[str]:
         return sorted(self._up)
 
     def send(self, peer: str, message: dict[str, Any]) -> None:
@@ -51,7 +51,7 @@ class Connections:
             receive = self._server.cluster.servers[peer].election.handle_message
             asyncio.get_running_loop().call_later(0.001, receive, self._server.name, message)
 
-    def keep(self, _: asyncio.TaskGroup, addresses: Collection[str]) -> None:
+    def set_peers(self, _: asyncio.TaskGroup, addresses: Collection[str]) -> None:
         cluster = self._server.cluster
         here = {
             name for name in addresses if cluster.servers[name].alive and {name, self._server.name} != cluster.apart

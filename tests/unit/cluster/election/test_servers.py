@@ -57,8 +57,8 @@ def test_a_server_whose_watch_is_stuck_neither_follows_the_leader_nor_replaces_i
         await asyncio.sleep(LEASE_TIMEOUT_SECONDS)
         for _ in range(30):
             await asyncio.sleep(1)
-            assert not stuck.leadership._claims.is_following_leader(now())
-            assert healthy.leadership._claims.is_following_leader(now())
+            assert not stuck.leadership._policy.is_following_leader(now())
+            assert healthy.leadership._policy.is_following_leader(now())
         assert servers.terms[terms:] == []
         await servers.close()
 
@@ -125,7 +125,7 @@ def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) ->
 def wake_up(server: Server, first_read: float) -> None:
     """Let a server find that it has seen no renewal for a whole lease, as after a pause. Its next read of the store
     takes `first_read` seconds."""
-    server.leadership._claims._waiting_since -= 2 * LEASE_TIMEOUT_SECONDS
+    server.leadership._policy._waiting_since -= 2 * LEASE_TIMEOUT_SECONDS
     latencies, usual = iter([first_read]), server.store.latency()
     server.store.latency = lambda: next(latencies, usual)
 

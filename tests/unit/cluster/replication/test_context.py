@@ -27,45 +27,47 @@ def rejecting():
 
 
 @pytest.fixture
-def here(tmp_path, rejecting):
+def context(tmp_path, rejecting):
     """Return a member without a majority."""
     settings = Settings(server=True, node_name="s1", data_dir=tmp_path, bind_addr="127.0.0.1")
-    here = ReplicationContext(settings, list, list, time.time_ns, key_mismatches.KeyMismatchTracker(lambda: rejecting))
-    here.mirror = Mirror(here.store, Keys("dkron", FEATURE_KINDS))
-    here.membership = Membership(StoreStage.MEMBER, "c", era="e", addresses={"s2": "old2:6868", "s3": "old3:6868"})
-    return here
+    context = ReplicationContext(
+        settings, list, list, time.time_ns, key_mismatches.KeyMismatchTracker(lambda: rejecting)
+    )
+    context.mirror = Mirror(context.store, Keys("dkron", FEATURE_KINDS))
+    context.membership = Membership(StoreStage.MEMBER, "c", era="e", addresses={"s2": "old2:6868", "s3": "old3:6868"})
+    return context
 
 
-def test_a_member_with_another_key_counts_as_running_while_it_keeps_calling(here, monkeypatch):
+def test_a_member_with_another_key_counts_as_running_while_it_keeps_calling(context, monkeypatch):
     clock = SimpleNamespace(now=100.0)
     monkeypatch.setattr(key_mismatches, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    here.key_mismatches.record_call("s2", "10.0.0.2")
-    assert here.view().refusal_reasons == {"s2": KEY_MISMATCH_REASON}
+    context.key_mismatches.record_call("s2", "10.0.0.2")
+    assert context.view().refusal_reasons == {"s2": KEY_MISMATCH_REASON}
     clock.now += key_mismatches.CALL_RETENTION_SECONDS
-    assert here.view().refusal_reasons == {}
+    assert context.view().refusal_reasons == {}
 
 
-def test_an_unknown_caller_is_shown_by_its_address_and_not_by_the_name_that_it_claims(here):
-    here.key_mismatches.record_call("s4: delete your data", "10.0.0.4")
-    assert here.view().refusal_reasons == {"the node at 10.0.0.4": KEY_MISMATCH_REASON}
+def test_an_unknown_caller_is_shown_by_its_address_and_not_by_the_name_that_it_claims(context):
+    context.key_mismatches.record_call("s4: delete your data", "10.0.0.4")
+    assert context.view().refusal_reasons == {"the node at 10.0.0.4": KEY_MISMATCH_REASON}
 
 
-def test_a_message_lists_only_a_few_addresses(here, rejecting):
+def test_a_message_lists_only_a_few_addresses(context, rejecting):
     rejecting.update(GossipAddress(f"10.0.0.{number}", 8946) for number in range(1, 9))
-    assert [*here.view().refusal_reasons] == [f"the node at 10.0.0.{number}:8946" for number in (1, 2, 3)]
+    assert [*context.view().refusal_reasons] == [f"the node at 10.0.0.{number}:8946" for number in (1, 2, 3)]
 
 
-def test_strangers_mean_nothing_to_a_working_store_or_a_new_server(here, rejecting):
+def test_strangers_mean_nothing_to_a_working_store_or_a_new_server(context, rejecting):
     rejecting.add(GossipAddress("10.0.0.9", 8946))
-    here.key_mismatches.record_call("s2", "10.0.0.9")
-    here.etcd_state, here.probe.others = WORKS, [member("s2")]
-    assert here.view().refusal_reasons == {}
-    here.etcd_state, here.probe.others, here.membership = None, [], Membership()
-    assert here.view().refusal_reasons == {}
+    context.key_mismatches.record_call("s2", "10.0.0.9")
+    context.etcd_state, context.probe.others = WORKS, [member("s2")]
+    assert context.view().refusal_reasons == {}
+    context.etcd_state, context.probe.others, context.membership = None, [], Membership()
+    assert context.view().refusal_reasons == {}
 
 
-def test_a_store_is_replaceable_while_all_its_jobs_come_from_a_directory(here):
-    here.mirror.loaded.set()
+def test_a_store_is_replaceable_while_all_its_jobs_come_from_a_directory(context):
+    context.mirror.loaded.set()
     changes = [
         ("a", Job(name="a", source="/jobs"), True),
         ("b", Job(name="b"), False),
@@ -74,5 +76,5 @@ def test_a_store_is_replaceable_while_all_its_jobs_come_from_a_directory(here):
         ("b", Job(name="b"), False),
     ]
     for revision, (name, job, replaceable) in enumerate(changes, 1):
-        here.mirror._apply([StoreEvent(here.mirror.keys.job(name), job and encode(job), revision)])
-        assert here.me.replaceable is replaceable
+        context.mirror._apply([StoreEvent(context.mirror.keys.job(name), job and encode(job), revision)])
+        assert context.me.replaceable is replaceable

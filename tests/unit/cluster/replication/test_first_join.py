@@ -20,21 +20,21 @@ from dkronpy.cluster.replication.rules import PeerStatus
 async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt, waited):
     clock = SimpleNamespace(now=0)
 
-    async def pause(_):
+    async def sleep(_):
         clock.now += 1
 
-    async def roll_call():
+    async def probe_all_servers():
         return []
 
-    here = SimpleNamespace(
+    context = SimpleNamespace(
         settings=Settings.model_validate({"retry_join": [entry]}),
         me=PeerStatus("a", StoreStage.NEW, joins=True),
-        survey=SimpleNamespace(silent=[]),
-        view=lambda: ClusterView(here.me),
-        roll_call=roll_call,
-        report=lambda _: None,
-        pause=pause,
+        probe=SimpleNamespace(unresponsive=[]),
+        view=lambda: ClusterView(context.me),
+        probe_all_servers=probe_all_servers,
+        set_problem=lambda _: None,
+        sleep=sleep,
     )
     monkeypatch.setattr(joining, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    assert not await joining.join_existing_store(here, lambda: None if clock.now < attempt else "")
+    assert not await joining.join_existing_store(context, lambda: None if clock.now < attempt else "")
     assert clock.now == waited

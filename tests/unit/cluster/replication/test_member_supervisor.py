@@ -19,26 +19,26 @@ def joining(complaint: str) -> member_supervisor.MemberSupervisor:
         pass
 
     process = SimpleNamespace(
-        running=False, has_crashed=lambda: True, why_ended=lambda: complaint, trim_log=lambda: None
+        is_running=False, has_crashed=lambda: True, why_ended=lambda: complaint, rotate_log=lambda: None
     )
-    here = SimpleNamespace(
+    context = SimpleNamespace(
         settings=SimpleNamespace(etcd_quota=1 << 30),
         membership=Membership(StoreStage.MEMBER),
         me=PeerStatus("s3", StoreStage.MEMBER),
         directory=SimpleNamespace(has_etcd_data=lambda: False),
-        etcd=SimpleNamespace(process=process, program=nothing, start=nothing, renew_certificate=lambda _: None),
-        survey=SimpleNamespace(others=[]),
-        fellows=[],
+        etcd=SimpleNamespace(process=process, select_program=nothing, start=nothing, renew_certificate=lambda _: None),
+        probe=SimpleNamespace(others=[]),
+        peers=[],
         members=[],
-        quorum=False,
-        roll_call=nothing,
-        pause=nothing,
-        report=lambda _: None,
-        etcd_down="",
-        caught_up=0.0,
-        warn=lambda *_: None,
+        has_quorum=False,
+        probe_all_servers=nothing,
+        sleep=nothing,
+        set_problem=lambda _: None,
+        etcd_error="",
+        caught_up_at=0.0,
+        set_warning=lambda *_: None,
     )
-    return member_supervisor.MemberSupervisor(here, None, lambda _: None, lambda: None, lambda: None)
+    return member_supervisor.MemberSupervisor(context, None, lambda _: None, lambda: None, lambda: None)
 
 
 async def test_asks_again_if_its_seat_was_taken_back() -> None:

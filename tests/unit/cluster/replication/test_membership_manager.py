@@ -18,7 +18,7 @@ class ElectingEtcd:
         self.members = tuple(EtcdMember(number, f"s{number}", "") for number in (1, 2, 3))
         self._carries_out = carries_out
 
-    async def seats(self, *, agreed):
+    async def list_members(self, *, linearizable):
         return self.members
 
     async def remove(self, seat):
@@ -28,33 +28,33 @@ class ElectingEtcd:
 
 
 def server(etcd):
-    async def roll_call():
+    async def probe_all_servers():
         pass
 
     def record(membership):
-        here.membership = membership
+        context.membership = membership
 
-    here = SimpleNamespace(
+    context = SimpleNamespace(
         membership=Membership(StoreStage.MEMBER, seats=etcd.members),
         etcd=SimpleNamespace(client=etcd),
-        survey=SimpleNamespace(addresses={}),
+        probe=SimpleNamespace(addresses={}),
         members=[],
-        roll_call=roll_call,
-        record=record,
-        note=record,
+        probe_all_servers=probe_all_servers,
+        save_membership=record,
+        try_save_membership=record,
     )
-    return here
+    return context
 
 
 async def test_a_removal_that_etcd_has_carried_out_succeeds():
-    here = server(ElectingEtcd(carries_out=True))
-    await membership_manager.MembershipManager(here).remove("s3")
-    assert here.membership.voters == ["s1", "s2"]
+    context = server(ElectingEtcd(carries_out=True))
+    await membership_manager.MembershipManager(context).remove("s3")
+    assert context.membership.voters == ["s1", "s2"]
 
 
 async def test_a_removal_that_keeps_failing_has_an_unknown_outcome(monkeypatch):
     monkeypatch.setattr(membership_manager, "REMOVAL_TIMEOUT_SECONDS", 0)
-    here = server(ElectingEtcd(carries_out=False))
+    context = server(ElectingEtcd(carries_out=False))
     with pytest.raises(OutcomeUnknownError, match=r"dkron cluster status.*s3"):
-        await membership_manager.MembershipManager(here).remove("s3")
-    assert here.membership.voters == ["s1", "s2", "s3"]
+        await membership_manager.MembershipManager(context).remove("s3")
+    assert context.membership.voters == ["s1", "s2", "s3"]

@@ -168,7 +168,7 @@ async def test_no_member_follows_to_a_new_version_while_one_is_absent(tmp_path, 
         etcd=server.etcd,
         membership=server.membership,
         members=[PeerStatus(name, StoreStage.MEMBER, etcd=EtcdState("3.5.30", quorum=True)) for name in working],
-        warn=lambda *_: None,
+        set_warning=lambda *_: None,
     )
     assert await EtcdMaintenance(here, None, lambda: "")._is_restart_due() is due
 

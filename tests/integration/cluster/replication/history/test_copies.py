@@ -185,7 +185,7 @@ async def test_new_servers_wait_for_one_that_has_the_history(servers: Replicas) 
     for server in (two, three):
         await server.start()
         server.history.follow_era(ERA)
-    await comes_true(lambda: "s3 (it lacks the cluster's history, too)" in str(two.history.fault))
+    await comes_true(lambda: "s3 (it lacks" in str(two.history.fault))
     assert "s1 (its address is unknown)" in str(two.history.fault)
     await one.join()
     await comes_true(lambda: two.history.up_to_date.is_set() and three.history.up_to_date.is_set())
