@@ -20,7 +20,7 @@ import pytest
 import uvloop
 
 from dkronpy.cluster.gossip import gossip as gossip_module
-from dkronpy.cluster.gossip.codec.framing import PushPull, StreamDecoder, StreamRefusal, make_stream, read_packet
+from dkronpy.cluster.gossip.codec.framing import PushPull, StreamDecoder, make_stream, read_packet
 from dkronpy.cluster.gossip.codec.messages import (
     Alive,
     GossipAck,
@@ -28,6 +28,7 @@ from dkronpy.cluster.gossip.codec.messages import (
     GossipPing,
     NodeState,
     PushPullNode,
+    StreamRefusal,
     UserMessage,
     encode_message,
     ip_bytes,
