@@ -430,8 +430,11 @@ class Gossip:
                 if await self._join(address):
                     return
             await asyncio.sleep(backoff.next_delay())
-            if sum(member.is_alive for member in self.members()) > 1:
+            if self._has_peers():
                 return
+
+    def _has_peers(self) -> bool:
+        return sum(member.is_alive for member in self.members()) > 1
 
     # ---- effects of the state machine
 

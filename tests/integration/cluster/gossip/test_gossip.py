@@ -453,7 +453,7 @@ async def test_a_rejected_stream_gets_the_reason(tmp_path: Path) -> None:
         assert await _stream(node.address, make_stream(GossipPing(1, "n1"))) != b""
         assert await _stream(node.address, make_stream(UserMessage(b"\x03\x80"))) == b""
         assert StreamDecoder().feed(await _stream(node.address, make_stream(StreamRefusal("x")))) == StreamRefusal(
-            "unexpected Refusal"
+            "unexpected StreamRefusal"
         )
 
 

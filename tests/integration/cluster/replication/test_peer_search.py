@@ -22,7 +22,7 @@ async def test_a_copy_waits_for_a_busy_original_whose_port_is_open():
         here = SimpleNamespace(
             membership=Membership(StoreStage.MEMBER, "c", address=f"127.0.0.1:{original.getsockname()[1]}"),
             settings=SimpleNamespace(advertise_rpc_addr="127.0.0.2:6868"),
-            survey=SimpleNamespace(call=answer_after_three_seconds),
+            probe=SimpleNamespace(fetch_statuses=answer_after_three_seconds),
             directory=SimpleNamespace(path=Path("data")),
         )
         await reject_cloned_directory(here, "s1")

@@ -434,7 +434,7 @@ def test_a_server_that_was_slow_to_start_waits_a_whole_lease(monkeypatch: pytest
         leader, returning = await settled_follower(servers)
         await returning.kill()
         monkeypatch.setattr(
-            "tests.unit.cluster.election.servers.Claims",
+            "tests.unit.cluster.election.servers.ClaimPolicy",
             lambda at, rng: ClaimPolicy(at - 2 * LEASE_TIMEOUT_SECONDS, rng),
         )
         servers.apart = {leader.name, returning.name}
