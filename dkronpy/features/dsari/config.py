@@ -16,7 +16,7 @@ from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.environment import find_env_mistakes, format_environment
 from dkronpy.core.values.scalars import as_bool, as_int
 from dkronpy.core.values.units import SECOND, format_duration, parse_duration
-from dkronpy.features.dsari.config_files import MergedConfig
+from dkronpy.features.dsari.config_files import OBJECT_SECTIONS, MergedConfig
 from dkronpy.features.dsari.values import DsariConfigError, DsariProblem, read_environment, to_text
 
 _NAME_PATTERN: Final = re.compile(r"(?!\.\.?\Z)[- A-Za-z0-9_+.:@]{1,64}")
@@ -34,19 +34,12 @@ _IGNORED_KEYS: Final = {
     "shutdown_kill_grace": "each job has its own max_execution_grace",
 }
 """Keys without an effect, and what to use instead."""
-JOB_KEYS: Final = frozenset(
-    {
-        *("command", "command_append_run", "schedule", "schedule_timezone", "environment", "max_execution"),
-        *("max_execution_grace", "concurrency_groups", "concurrent_runs", "job_group", "jenkins_environment"),
-        *("render_reports", "dkron"),
-    }
-)
-TOP_LEVEL_KEYS: Final = frozenset(
-    {
-        *("config_d", "environment", "shutdown_kill_runs", "jobs", "job_groups", "concurrency_groups", "dkron"),
-        *_IGNORED_KEYS,
-    }
-)
+JOB_KEYS: Final = {
+    *("command", "command_append_run", "schedule", "schedule_timezone", "environment", "max_execution"),
+    *("max_execution_grace", "concurrency_groups", "concurrent_runs", "job_group", "jenkins_environment"),
+    *("render_reports", "dkron"),
+}
+TOP_LEVEL_KEYS: Final = {"config_d", "shutdown_kill_runs", *OBJECT_SECTIONS, *_IGNORED_KEYS}
 _MIN_SIMILARITY: Final = 0.85
 """How similar an undefined concurrency group must be to a defined one to give a warning, from 0 to 1."""
 _KEY_CORRECTIONS: Final = {"env": "environment", "timezone": "schedule_timezone", "timeout": "max_execution"}
@@ -108,18 +101,18 @@ class _DsariConfigReader:
     """Reads a configuration, and collects problems and warnings."""
 
     def __init__(self, merged: MergedConfig) -> None:
-        self._merged = merged
+        self.merged = merged
         self.problems: list[DsariProblem] = []
         self.warnings: list[DsariProblem] = []
 
     def config(self) -> DsariConfig:
-        top = _Section(self, self._merged.values, "", "")
+        top = _Section(self, self.merged.values, "", "")
         top.warn_of_unknown_keys(TOP_LEVEL_KEYS)
         for key, instead in _IGNORED_KEYS.items():
-            if key in self._merged.values:
+            if key in self.merged.values:
                 top.warn(key, f"has no effect in dkronpy: {instead}")
         jobs = self._read_jobs(top)
-        if not jobs and "jobs" in self._merged.values and self._merged.values["jobs"] is None:
+        if not jobs and "jobs" in self.merged.values and self.merged.values["jobs"] is None:
             top.reject("jobs", "has no value, as if the file were cut off: write jobs: {} if there are none")
         groups = self._read_groups(top)
         for name, job in jobs.items():
@@ -133,12 +126,8 @@ class _DsariConfigReader:
             environment=top.environment(),
             kill_runs=top.flag("shutdown_kill_runs"),
             extra=top.entries("dkron"),
-            warnings=tuple(dict.fromkeys((*self._merged.ignored_files, *self.warnings))),
+            warnings=tuple(dict.fromkeys((*self.merged.ignored_files, *self.warnings))),
         )
-
-    def file_of(self, section: str) -> str:
-        """Return the last file that has a top-level key, or "" if unknown."""
-        return self._merged.defining_files.get(("", section), "")
 
     def _read_jobs(self, top: _Section) -> dict[str, DsariJob]:
         jobs: dict[str, DsariJob] = {}
@@ -166,7 +155,7 @@ class _DsariConfigReader:
     def _sections(self, top: _Section, key: str) -> dict[str, _Section]:
         sections: dict[str, _Section] = {}
         for name, value in top.entries(key).items():
-            place = self._merged.defining_files.get((key, name), "")
+            place = self.merged.defining_files.get((key, name), "")
             if not _NAME_PATTERN.fullmatch(name):
                 text = f"{name[:80]!r} is not a valid name: use 1 to 64 letters, digits, blanks and . _ - + : @"
                 self.problems.append(DsariProblem(f"{place}: {key}", text))
@@ -177,14 +166,14 @@ class _DsariConfigReader:
         return sections
 
 
+@dataclass
 class _Section:
     """An object of the configuration, whose values are checked when they are read."""
 
-    def __init__(self, reader: _DsariConfigReader, values: Mapping[Any, Any], file: str, path: str) -> None:
-        self._reader = reader
-        self._values = values
-        self.file = file
-        self.path = path
+    _reader: _DsariConfigReader
+    _values: Mapping[Any, Any]
+    file: str
+    path: str
 
     def warn_of_unknown_keys(self, keys: Collection[str]) -> None:
         """Warn of unknown keys, and of unknown fields below `dkron`."""
@@ -233,11 +222,8 @@ class _Section:
         except ValueError as error:
             self.reject(key, str(error))
             return default
-        if (
-            isinstance(seconds, bool)
-            or not isinstance(seconds, int | float)
-            or not 0 <= seconds <= MAX_DURATION_SECONDS
-        ):
+        is_flag = isinstance(seconds, bool)
+        if is_flag or not isinstance(seconds, int | float) or not 0 <= seconds <= MAX_DURATION_SECONDS:
             self.reject(key, f"must be seconds from 0 to {MAX_DURATION_SECONDS}, or a duration such as 1h30m")
             return default
         if isinstance(value, str) and _MINUTES_SECONDS_PATTERN.fullmatch(value):
@@ -301,7 +287,7 @@ class _Section:
 
     def _problem(self, key: str, text: str) -> DsariProblem:
         path = f"{self.path}.{key}" if self.path else key
-        file = self.file or self._reader.file_of(key.partition(".")[0])
+        file = self.file or self._reader.merged.defining_files.get(("", key.partition(".")[0]), "")
         return DsariProblem(f"{file}: {path}" if file else path, text)
 
 

@@ -27,7 +27,7 @@ _CONFIG_SUFFIXES: Final = (*_YAML_SUFFIXES, ".json")
 _WRITE_BLOCK_BYTES: Final = 4096
 """Programs and file systems write files in multiples of this size."""
 _MAIN_FILES: Final = ("dsari.yaml", "dsari.yml", "dsari.json")
-_OBJECT_SECTIONS: Final = ("jobs", "job_groups", "concurrency_groups", "environment", "dkron")
+OBJECT_SECTIONS: Final = ("jobs", "job_groups", "concurrency_groups", "environment", "dkron")
 _HIDDEN_PREFIXES: Final = ("._", ".#")
 """What macOS and Emacs put before the names of files that they create beside a file."""
 _DEFAULT_DIRS: Final = ("~/.dsari/etc", "/usr/local/etc/dsari", "/etc/dsari")
@@ -151,15 +151,12 @@ def _list_files(
             ignored.append(DsariProblem(_display_name(path, directory), f"is not read: rename it to {name}"))
 
 
-def _broken_links(paths: list[Path], directory: Path) -> list[DsariProblem]:
+def _broken_links(paths: list[Path], directory: Path) -> Iterator[DsariProblem]:
     """Report links without a target. Ignoring them would remove their jobs, although a disk may just be unmounted."""
-    return [
-        DsariProblem(
-            _display_name(path, directory), f"is a link to {path.readlink()}, which does not exist: mend or delete it"
-        )
-        for path in paths
-        if os.path.islink(path) and not os.path.exists(path)
-    ]
+    for path in paths:
+        if os.path.islink(path) and not os.path.exists(path):
+            text = f"is a link to {path.readlink()}, which does not exist: mend or delete it"
+            yield DsariProblem(_display_name(path, directory), text)
 
 
 def _without_shadowed_yml(paths: list[Path], directory: Path, ignored: list[DsariProblem]) -> Iterator[Path]:
@@ -223,7 +220,7 @@ def _merge(values: dict[str, Any], later: dict[str, Any]) -> None:
             merged = dict(old)
             _merge(merged, value)
             values[key] = merged
-        elif key in _OBJECT_SECTIONS and old and value and (isinstance(old, dict) or isinstance(value, dict)):
+        elif key in OBJECT_SECTIONS and old and value and (isinstance(old, dict) or isinstance(value, dict)):
             raise FormatError(f"{key} can't be merged with that of an earlier file: write an object in both")
         else:
             values[key] = value

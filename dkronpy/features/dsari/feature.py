@@ -23,20 +23,14 @@ class DsariFeature(Feature):
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
         settings = host.settings()
-        catalog = host.catalog
-        self._triggers = TriggerWatcher(
-            TriggerDirectory(settings.trigger_dir),
-            settings.node_name,
-            host.store,
-            host.mirror,
-            catalog.requests,
-            host.now,
-        )
+        node = settings.node_name
+        files = TriggerDirectory(settings.trigger_dir)
+        self._triggers = TriggerWatcher(files, node, host.store, host.mirror, host.catalog.requests, host.now)
         self.tasks = [self._watch_trigger_files]
         self._directory: JobWatcher | None = None
         if settings.job_dir is not None:
             delete = settings.job_dir_remove is JobDirRemove.DELETE
-            directory = JobWatcher(settings.job_dir.absolute(), settings.node_name, catalog, delete=delete)
+            directory = JobWatcher(settings.job_dir.absolute(), node, host.catalog, delete=delete)
             host.metrics.registry.register(JobDirectoryGauges(lambda: directory.report))
             self._directory = directory
             self.tasks = [*self.tasks, directory.run]

@@ -8,10 +8,11 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ConcurrencyGroup
@@ -22,14 +23,8 @@ from dkronpy.features.dsari.kinds import SOURCES
 from dkronpy.features.dsari.model import SourceReport, SourceState
 from dkronpy.features.dsari.sources import DirectoryVersions
 from dkronpy.features.dsari.values import DsariConfigError
+from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.writing import (
-    EditConflictError,
-    HasDependentsError,
-    JobError,
-    JobNotFoundError,
-    ParentNotFoundError,
-)
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -95,14 +90,11 @@ class DirectoryJobWriter:
         """Store a job, unless that would overwrite a different job that a user created. Raises JobError, StoreError."""
         current = self.catalog.mirror.jobs.get(job.name)
         old = None if current is None else current.value
-        if (
-            old is not None
-            and _is_user_created(old)
-            and msgspec.structs.replace(job, since=old.since, created=old.created, source="") != old
-        ):
-            raise JobError(
-                "name", "a different job of this name exists outside this directory: delete or rename one of them"
-            )
+        if old is not None and _is_user_created(old):
+            as_user_job = replace(job, since=old.since, created=old.created, source="")
+            if as_user_job != old:
+                fix = "delete or rename one of them"
+                raise writing.JobError("name", f"a different job of this name exists outside this directory: {fix}")
         await self.catalog.jobs.put(job, by=self.by)
         if old is not None and old.removed_from:
             log.info("job is back in its directory: enabled again", extra=self._log_fields(job.name))
@@ -113,16 +105,14 @@ class DirectoryJobWriter:
             try:
                 if self.delete:
                     await self.catalog.jobs.delete(name, by=self.by, expect=job.revision, take=True)
-                    log.warning("job is no longer in its directory: deleted", extra=self._log_fields(name))
+                    outcome = "deleted"
                 else:
-                    disabled = msgspec.structs.replace(job.value, source="", removed_from=self.source, disabled=True)
+                    disabled = replace(job.value, source="", removed_from=self.source, disabled=True)
                     await self.catalog.jobs.put(disabled, by=self.by, expect=job.revision, take=True)
-                    log.warning(
-                        "job is no longer in its directory: disabled until it is back; its history is kept",
-                        extra=self._log_fields(name),
-                    )
-            except (EditConflictError, JobNotFoundError):
+                    outcome = "disabled until it is back; its history is kept"
+            except (writing.EditConflictError, writing.JobNotFoundError):
                 continue  # changed or deleted in the meantime
+            log.warning("job is no longer in its directory: %s", outcome, extra=self._log_fields(name))
             return
 
     async def _define_group(self, name: str, slots: int) -> str:
@@ -134,7 +124,7 @@ class DirectoryJobWriter:
         try:
             if group is None or (old.max, old.source) != (slots, self.source):
                 await self.catalog.groups.define(name, slots, old.description, by=self.by, source=self.source)
-        except JobError as error:
+        except writing.JobError as error:
             return f"concurrency group {name}: {error}"
         return ""
 
@@ -143,13 +133,12 @@ class DirectoryJobWriter:
         group = self.catalog.mirror.concurrency_groups.get(name)
         if group is None or not self._is_owned(group.value):
             return
+        writer = self.catalog.groups
         if self.delete:
-            await self.catalog.groups.undefine(name, by=self.by, source=self.source)
+            await writer.undefine(name, by=self.by, source=self.source)
         else:
             old = group.value
-            await self.catalog.groups.define(
-                name, old.max, old.description, by=self.by, take=True, removed_from=self.source
-            )
+            await writer.define(name, old.max, old.description, by=self.by, take=True, removed_from=self.source)
         log.warning("concurrency group %s is no longer in its directory", name, extra=self._log_fields())
 
     async def _write_each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
@@ -158,7 +147,7 @@ class DirectoryJobWriter:
         remaining = list(names)
         problems: list[str] = []
         while remaining:
-            deferred: dict[str, JobError] = {}
+            deferred: dict[str, writing.JobError] = {}
             for number, name in enumerate(remaining, 1):
                 if not self.is_current():
                     return problems
@@ -166,9 +155,9 @@ class DirectoryJobWriter:
                     await asyncio.sleep(0)
                 try:
                     await write(name)
-                except (ParentNotFoundError, HasDependentsError) as error:
+                except (writing.ParentNotFoundError, writing.HasDependentsError) as error:
                     deferred[name] = error
-                except JobError as error:
+                except writing.JobError as error:
                     problems.append(f"job {name}: {error}")
             if len(deferred) == len(remaining):
                 return problems + [f"job {name}: {error}" for name, error in deferred.items()]
@@ -207,10 +196,8 @@ class JobWatcher:
         self._node = node
         self._catalog = catalog
         self._mirror = catalog.mirror
-        self._sources = DirectoryVersions(
-            catalog.store, catalog.mirror, time.time_ns
-        )  # the clock that dates this server's files
-        self._now = catalog.now
+        # Versions are dated by the system's clock, because that clock also dates this server's files.
+        self._versions = DirectoryVersions(catalog.store, catalog.mirror, time.time_ns)
         self._delete = delete
         self._threads = DaemonThreadPool(f"the job directory {path}")
         self._reload = asyncio.Event()
@@ -233,9 +220,9 @@ class JobWatcher:
             force = force or self._reload.is_set()
             self._reload.clear()
             current = await self._threads.run(directory_signature, self._path, self._included)
+            # The files must be the same in two polls in a row, so that a save in progress is not read.
             if force or (current == previous and current != applied):
-                settled = await self._sync(force=force)
-                if settled:
+                if await self._sync(force=force):
                     applied = current
                     force = False
                 else:
@@ -251,36 +238,35 @@ class JobWatcher:
 
     async def _sync(self, *, force: bool) -> bool:
         """Read the directory and apply it. Returns false if that must be repeated."""
+        directory = self.report.directory
         try:
             content = await self._threads.run(self._read)
         except DsariConfigError as error:
-            self._report(SourceState.REFUSED, problems=map(str, error.problems))
+            self._report(SourceState.REFUSED, None, map(str, error.problems))
             return True
         except Exception as error:
             # A file must never stop the server. This is a bug: `_read` should have rejected the file.
-            log.exception("cannot read the job directory", extra={"directory": self.report.directory})
-            self._report(SourceState.REFUSED, problems=[f"the directory can't be read: {error!r}"])
+            log.exception("cannot read the job directory", extra={"directory": directory})
+            self._report(SourceState.REFUSED, None, [f"the directory can't be read: {error!r}"])
             return True
         merged = content.merged
         self._included = merged.include_dir
         try:
             problems = None
             # If this server's content is the current one, its new content is newer, even if its files are older.
-            latest = force or self._sources.is_current(self.report.directory, self.report.digest)
-            if await self._sources.claim(
-                self.report.directory, merged.digest, merged.modified_at, by=self._node, force=latest
-            ):
+            latest = force or self._versions.is_current(directory, self.report.digest)
+            if await self._versions.claim(directory, merged.digest, merged.modified_at, by=self._node, force=latest):
                 problems = await self._apply(content, wait_for_missing=not force)
         except StoreError as error:
-            self._report(SourceState.PENDING, content, problems=[f"cannot write to the store: {error}"])
+            self._report(SourceState.PENDING, content, [f"cannot write to the store: {error}"])
             return False
-        if problems is None or not self._sources.is_current(self.report.directory, merged.digest):
-            source = self._mirror.table(SOURCES).get(self.report.directory)
+        if problems is None or not self._versions.is_current(directory, merged.digest):
+            source = self._mirror.table(SOURCES).get(directory)
             who = "another server" if source is None else source.value.by
             newer = f"{who} has newer files in {self._path}: update these files, or send HUP to use them"
-            self._report(SourceState.OUTDATED, content, problems=[newer])
+            self._report(SourceState.OUTDATED, content, [newer])
             return True
-        self._report(SourceState.APPLIED, content, problems=problems)
+        self._report(SourceState.APPLIED, content, problems)
         return not self._pending_removal_digest
 
     async def _apply(self, content: JobDirectoryContent, *, wait_for_missing: bool) -> list[str]:
@@ -289,13 +275,9 @@ class JobWatcher:
         source = self.report.directory
         digest = content.merged.digest
         groups = content.config.groups
-        writer = DirectoryJobWriter(
-            self._catalog,
-            source,
-            by=f"directory {self._path} on {self._node}",
-            delete=self._delete,
-            is_current=lambda: self._sources.is_current(source, digest),
-        )
+        author = f"directory {self._path} on {self._node}"
+        is_current = partial(self._versions.is_current, source, digest)
+        writer = DirectoryJobWriter(self._catalog, source, author, self._delete, is_current)
         problems = await writer.define(content.jobs, groups)
         missing = writer.find_missing(content.jobs, groups)
         if any(missing) and wait_for_missing and self._pending_removal_digest != digest:
@@ -307,27 +289,26 @@ class JobWatcher:
     def _read(self) -> JobDirectoryContent:
         """Read and check everything. Runs in a thread, because it can take seconds. Raises DsariConfigError."""
         # The tables are copied because the event loop changes them while this thread reads.
+        stored = [job.value for job in self._mirror.jobs.copy().values()]
+        calendars = {name for name, each in self._mirror.calendars.copy().items() if each.value.calendar is not None}
+        channels = self._mirror.table(CHANNELS).copy()
         return load_job_directory(
             self._path,
             source=self.report.directory,
-            now=self._now(),
-            stored=[job.value for job in self._mirror.jobs.copy().values()],
-            calendars=frozenset(
-                name for name, record in self._mirror.calendars.copy().items() if record.value.calendar is not None
-            ),
-            channels=self._mirror.table(CHANNELS).copy(),
+            now=self._catalog.now(),
+            stored=stored,
+            calendars=calendars,
+            channels=channels,
         )
 
-    def _report(
-        self, state: SourceState, content: JobDirectoryContent | None = None, *, problems: Iterable[str]
-    ) -> None:
+    def _report(self, state: SourceState, content: JobDirectoryContent | None, problems: Iterable[str]) -> None:
         old = self.report
-        new = msgspec.structs.replace(old, state=state, at=self._now(), problems=tuple(problems))
+        new = replace(old, state=state, at=self._catalog.now(), problems=tuple(problems))
         if content is not None:
             merged = content.merged
             jobs = tuple(sorted(content.jobs))
             warnings = tuple(map(str, content.warnings))
-            new = msgspec.structs.replace(new, digest=merged.digest, files=merged.files, jobs=jobs, warnings=warnings)
+            new = replace(new, digest=merged.digest, files=merged.files, jobs=jobs, warnings=warnings)
         self.report = new
         extra = {"directory": new.directory, "state": new.state.value}
         for warning in new.warnings if new.warnings != old.warnings else ():

@@ -46,9 +46,8 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
     chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
     names = UniqueNameGenerator(taken=[*chosen.values(), *removed])
     new = [job.name for job in config.jobs if job.name not in chosen]
-    for original in sorted(
-        new, key=lambda name: to_job_name(name) != name
-    ):  # names that are valid here stay as they are
+    # Names that are valid here come first, so that they stay as they are.
+    for original in sorted(new, key=lambda name: to_job_name(name) != name):
         chosen[original] = names.generate(original)
     return chosen
 
@@ -99,7 +98,7 @@ def load_job_directory(
     channels: Container[str] | None = None,
 ) -> JobDirectoryContent:
     """Read and check a job directory. Its jobs belong to `source`. `stored` are the cluster's jobs. Raises
-    InvalidConfig with all problems."""
+    DsariConfigError with all problems."""
     merged = read_config_files(directory)
     config = parse_config(merged)
     known = {job.name: job for job in stored}
@@ -108,10 +107,9 @@ def load_job_directory(
     problems: list[DsariProblem] = []
     warnings = [*config.warnings]
     for document in converted:
+        old = known.get(document.name)
         try:
-            job = validate_job(
-                document.value, now=now, old=known.get(document.name), calendars=calendars, channels=channels
-            )
+            job = validate_job(document.value, now=now, old=old, calendars=calendars, channels=channels)
         except SpecError as error:
             problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
         else:
@@ -149,9 +147,8 @@ def _translate_schedule(job: DsariJob, old: Job | None) -> RuleTranslation:
     if old is None or new.schedule == job.schedule or (old.schedule, old.timezone) != (job.schedule, job.timezone):
         return new
     fix = f"to move it to dsari's, add dkron: {{schedule: {json.dumps(new.schedule)}}}"
-    return RuleTranslation(
-        job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",)
-    )
+    difference = f"the job keeps the times that it has had here, which are not dsari's: {fix}"
+    return RuleTranslation(job.schedule, (difference,))
 
 
 def _locate(document: DsariJobDocument, field: str) -> str:
@@ -172,10 +169,12 @@ def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig
         "tags": {} if "tags" in config.extra or "tags" in job.extra else ANY_SERVER_TAGS,
         "concurrency": Concurrency.ALLOW if job.concurrent else Concurrency.QUEUE_NEWEST,
         "concurrency_groups": list(job.groups),
-        "metadata": _metadata(job),
+        "metadata": {JOB_GROUP_KEY: job.job_group} if job.job_group else {},
         "executor": "shell",
         "executor_config": _executor_config(job, config),
     }
+    if not job.reported:
+        value["metadata"]["render_reports"] = "false"
     if job.concurrent:
         value["queue_limit"] = 1
     if (mailto := {**config.environment, **job.environment}.get("MAILTO")) is not None:
@@ -185,11 +184,6 @@ def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig
     for extra in (config.extra, job.extra):
         value = merge_patch(value, {key: part for key, part in extra.items() if key != "name"})
     return {"name": name, **value}
-
-
-def _metadata(job: DsariJob) -> dict[str, str]:
-    group = {JOB_GROUP_KEY: job.job_group} if job.job_group else {}
-    return group if job.reported else {**group, "render_reports": "false"}
 
 
 def _executor_config(job: DsariJob, config: DsariConfig) -> Mapping[str, str]:

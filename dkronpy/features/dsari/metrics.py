@@ -20,10 +20,7 @@ class JobDirectoryGauges(Collector):
         report = self._report()
         yield GaugeMetricFamily("dkron_source_jobs", "Jobs that the job directory defines.", value=len(report.jobs))
         yield GaugeMetricFamily("dkron_source_problems", "Problems in the job directory.", value=len(report.problems))
-        yield GaugeMetricFamily(
-            "dkron_source_looked_at_timestamp_seconds",
-            "When the job directory was last read, since 1970.",
-            value=report.at / 1e9,
-        )
+        description = "When the job directory was last read, since 1970."
+        yield GaugeMetricFamily("dkron_source_looked_at_timestamp_seconds", description, value=report.at / 1e9)
         states = {name.value: float(name is report.state) for name in SourceState}
         yield labelled_gauge("dkron_source_state", "1 for the job directory's current state.", "state", states)

@@ -22,12 +22,7 @@ _SAMPLE_YEAR_SECONDS: Final = range(1_798_761_600, 1_830_297_600)
 """The seconds of 2027, in which fires are compared. With a fixed year, the same files always give the same jobs."""
 _SAMPLE_STEP_SECONDS: Final = 25 * 3600
 """Comparing fires every 25 hours reaches every hour of every weekday."""
-_UNIT_SECONDS: Final = {
-    Frequency.DAILY: DAY_SECONDS,
-    Frequency.HOURLY: 3600,
-    Frequency.MINUTELY: 60,
-    Frequency.SECONDLY: 1,
-}
+_UNIT_SECONDS: Final = {Frequency.DAILY: 86400, Frequency.HOURLY: 3600, Frequency.MINUTELY: 60, Frequency.SECONDLY: 1}
 _BY_DAY_PATTERN: Final = re.compile(r"BY(?:DAY|MONTHDAY|YEARDAY|WEEKNO)=", re.IGNORECASE)
 _UNTIL_PATTERN: Final = re.compile(r"UNTIL=\w+", re.IGNORECASE)
 
@@ -102,9 +97,8 @@ def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Seq
     """Return whether the rule with this start has dsari's fires in all spans."""
     try:
         candidate = parse(start + text, timezone, job=job, hash=HashMethod.DSARI)
-        references = [
-            parse(_dtstart(job, span.offset) + text, timezone, job=job, hash=HashMethod.DSARI) for span in spans
-        ]
+        dsari_rules = [_dtstart(job, span.offset) + text for span in spans]
+        references = [parse(rule, timezone, job=job, hash=HashMethod.DSARI) for rule in dsari_rules]
     except ScheduleError:  # with this start, the rule never fires
         return False
     for span, reference in zip(spans, references, strict=True):

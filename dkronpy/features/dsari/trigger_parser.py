@@ -38,17 +38,14 @@ _TIME_OF_DAY_PATTERN: Final = re.compile(
     r"\d\d?(:\d\d(:\d\d(\.\d{1,9})?)?)?( ?[ap]\.?m\.?)?( ?(Z|UTC|GMT|[+-]\d\d:?\d\d))?", re.ASCII | re.IGNORECASE
 )
 _ZONE_NAME_PATTERN: Final = re.compile(r"(.*\d.*) (?!UTC|GMT|AM|PM)([A-Z]{2,5})", re.ASCII)
-_TIME_REWRITES: Final = tuple(
-    (re.compile(pattern, re.ASCII | re.IGNORECASE), replacement)
-    for pattern, replacement in (
-        (r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? (?=.*\d{4})", ""),
-        (r"^([a-z]{3} \d\d?) (\d\d?:\S+(?: [ap]m)?(?: [A-Z0-9+-]+)?) (\d{4})$", r"\1 \3 \2"),  # as `date` prints it
-        (r"^(\d\d?(?::\d\d)+(?: ?[ap]m)?|\d\d? ?[ap]m),? (.*\d{4}|\d{4}-.*)$", r"\2 \1"),  # the time first
-        (r"(?<=\d)(?:st|nd|rd|th)\b", ""),
-        (r"(?<=\d),? at (?=\d)", " "),
-        (r"(:\d\d),(?=\d)", r"\1."),
-        (r"^([\d-]{10}[T ]\d\d)(?=$|[Z+-])", r"\1:00"),
-    )
+_TIME_REWRITES: Final = (
+    (r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? (?=.*\d{4})", ""),
+    (r"^([a-z]{3} \d\d?) (\d\d?:\S+(?: [ap]m)?(?: [A-Z0-9+-]+)?) (\d{4})$", r"\1 \3 \2"),  # as `date` prints it
+    (r"^(\d\d?(?::\d\d)+(?: ?[ap]m)?|\d\d? ?[ap]m),? (.*\d{4}|\d{4}-.*)$", r"\2 \1"),  # the time first
+    (r"(?<=\d)(?:st|nd|rd|th)\b", ""),
+    (r"(?<=\d),? at (?=\d)", " "),
+    (r"(:\d\d),(?=\d)", r"\1."),
+    (r"^([\d-]{10}[T ]\d\d)(?=$|[Z+-])", r"\1:00"),
 )
 """Patterns that bring common forms into one that `parse_time` reads."""
 
@@ -67,7 +64,7 @@ def parse_trigger_time(text: str, zone: Zone, now: TimeNs) -> TimeNs:
     elif match := _NUMBER_PATTERN.fullmatch(text):
         return _parse_epoch(text, match[1], match[2] or "")
     for pattern, replacement in _TIME_REWRITES:
-        text = pattern.sub(replacement, text)
+        text = re.sub(pattern, replacement, text, flags=re.ASCII | re.IGNORECASE)
     name = ""
     if match := _ZONE_NAME_PATTERN.fullmatch(text):
         text, name = match.groups()
@@ -123,21 +120,21 @@ class TriggerFile(NamedTuple):
 
 
 def parse_trigger_file(content: bytes, suffix: str, *, written_at: TimeNs, now: TimeNs, timezone: str) -> TriggerFile:
-    """Read a trigger file.
-
-    `written_at` is when it was written: the run is due then unless the file says otherwise. `timezone` is for
-    times without an offset; "" means this host's. Raises SpecError with all problems."""
+    """Read a trigger file. The run is due at `written_at`, unless the file says otherwise. `timezone` is for times
+    without an offset; "" means this host's. Raises SpecError with all problems."""
     document = _parse_object(content, suffix)
     errors: list[tuple[str, str]] = []
-    fields: dict[str, Any] = {
-        name: document[name] for name in ("type", "description", "parameters") if name in document
-    }
+    fields = {name: document[name] for name in ("type", "description", "parameters") if name in document}
     fields["env"] = read_environment(document.get("environment") or {}, lambda key, text: errors.append((key, text)))
-    at = _read_due_time(document, timezone, now, errors)
+    at = None
+    try:
+        at = _read_due_time(document, timezone, now)
+    except SpecError as error:
+        errors += error.errors
     try:
         spec = parse_document(TriggerSpec, fields)
     except SpecError as error:
-        errors.extend((_file_field_name(field), message) for field, message in error.errors)
+        errors.extend((re.sub(r"^env(?=\.|$)", "environment", field), message) for field, message in error.errors)
         spec = TriggerSpec()
     data = {name: value for name, value in document.items() if name not in _KNOWN_FIELDS}
     text = as_json(data) if data else ""
@@ -181,37 +178,26 @@ def _parse_object(content: bytes, suffix: str) -> dict[str, Any]:
     return document
 
 
-def _read_due_time(
-    document: dict[str, Any], timezone: str, now: TimeNs, errors: list[tuple[str, str]]
-) -> TimeNs | None:
-    """Return when the run is due; None if the file does not say it."""
+def _read_due_time(document: dict[str, Any], timezone: str, now: TimeNs) -> TimeNs | None:
+    """Return when the run is due; None if the file does not say it. Raises SpecError."""
     name = document.get("schedule_timezone")
     name = timezone if name is None else name
     if not isinstance(name, str):
-        errors.append(("schedule_timezone", f"must be a string, not {describe_type(name)}"))
-        return None
+        raise SpecError([("schedule_timezone", f"must be a string, not {describe_type(name)}")])
     try:
         zone = zone_or_default(name)
     except ScheduleError as error:
-        errors.append(("schedule_timezone", str(error)))
-        return None
+        raise SpecError([("schedule_timezone", str(error))]) from None
     value = document.get("schedule_time")
     if value is None:
         return None
     text = None if isinstance(value, bool) else to_text(value)
     if text is None:
-        errors.append(("schedule_time", f"must be a time such as 2026-12-24 18:00, not {describe_type(value)}"))
-        return None
+        raise SpecError([("schedule_time", f"must be a time such as 2026-12-24 18:00, not {describe_type(value)}")])
     try:
         ns = parse_trigger_time(text, zone, now)
     except ValueError as error:
-        errors.append(("schedule_time", str(error)))
-        return None
+        raise SpecError([("schedule_time", str(error))]) from None
     if not 0 < ns <= LAST_SECOND * SECOND:
-        errors.append(("schedule_time", f"is outside the years 1970 to {format_rfc3339(LAST_SECOND * SECOND)[:4]}"))
+        raise SpecError([("schedule_time", f"is outside the years 1970 to {format_rfc3339(LAST_SECOND * SECOND)[:4]}")])
     return ns
-
-
-def _file_field_name(field: str) -> str:
-    """Return a field's name in the file."""
-    return f"environment{field[3:]}" if field == "env" or field.startswith("env.") else field

@@ -11,8 +11,9 @@ import stat
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
 from dkronpy.core.model.requests import to_trigger
@@ -42,18 +43,17 @@ TRIGGER_FILE_NAMES: Final = ("trigger.json", "trigger.yaml", "trigger.yml")
 INVALID_FILES_DIR: Final = "bad"
 """The subdirectory for invalid files, each with its error beside it."""
 MAX_INVALID_FILES_PER_JOB: Final = 100
+_OPEN_DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _CLAIM_NAME_PATTERN: Final = re.compile(r"\.claim-([0-9]{20})-([A-Za-z0-9_.~%-]+)(\.json|\.yaml)", re.ASCII)
 
 
-@dataclass(frozen=True, slots=True)
-class UnclaimedFile:
+class UnclaimedFile(NamedTuple):
     job: str
     name: str
     written_at: TimeNs
 
 
-@dataclass(frozen=True, slots=True)
-class ClaimedFile:
+class ClaimedFile(NamedTuple):
     """A file that a server has claimed. `number` grows with each of its claims."""
 
     job: str
@@ -80,34 +80,29 @@ class TriggerDirectory:
 
     def scan(self) -> tuple[list[ClaimedFile], list[UnclaimedFile]]:
         """Return the claimed and the unclaimed files, oldest first."""
-        claims: list[ClaimedFile] = []
-        unclaimed: list[UnclaimedFile] = []
+        files: list[ClaimedFile | UnclaimedFile | None] = []
         for job in self._list_jobs():
             try:
                 with suppress(_NoJobDirectoryError), self._open_job_dir(job) as directory:
-                    for name in os.listdir(directory):
-                        self._classify(job, name, directory, claims, unclaimed)
+                    files += (self._classify(job, name, directory) for name in os.listdir(directory))
             except PermissionError as error:  # skip only this job
                 log.debug("cannot read the trigger directory of %s: %s", ascii(job), error)
-        claims.sort(key=lambda claim: claim.number)
+        claims = sorted((file for file in files if isinstance(file, ClaimedFile)), key=lambda claim: claim.number)
+        unclaimed = (file for file in files if isinstance(file, UnclaimedFile))
         return claims, sorted(unclaimed, key=lambda file: (file.written_at, file.job, file.name))
 
-    def _classify(
-        self, job: str, name: str, directory: int, claims: list[ClaimedFile], unclaimed: list[UnclaimedFile]
-    ) -> None:
+    def _classify(self, job: str, name: str, directory: int) -> ClaimedFile | UnclaimedFile | None:
         match = _CLAIM_NAME_PATTERN.fullmatch(name)
         if match is None and name not in TRIGGER_FILE_NAMES:
-            return
+            return None
         try:
             status = os.stat(name, dir_fd=directory, follow_symlinks=False)
         except FileNotFoundError:
-            return
+            return None
         if match is None:
-            unclaimed.append(UnclaimedFile(job, name, status.st_mtime_ns))
-            return
+            return UnclaimedFile(job, name, status.st_mtime_ns)
         claim = ClaimedFile(job, unquote(match[2]), int(match[1]), match[3], status.st_ctime_ns)
-        if claim.name == name:
-            claims.append(claim)
+        return claim if claim.name == name else None
 
     def claim(self, file: UnclaimedFile, node: str, number: int) -> ClaimedFile | None:
         """Claim a file. Returns None if another server was faster."""
@@ -140,7 +135,6 @@ class TriggerDirectory:
         return None
 
     def remove(self, claim: ClaimedFile) -> None:
-        """Delete a claimed file that has been handled."""
         # Another server may have deleted the file already.
         with suppress(FileNotFoundError), self._open_job_dir(claim.job) as directory:
             os.unlink(claim.name, dir_fd=directory)
@@ -150,11 +144,12 @@ class TriggerDirectory:
         with suppress(_NoJobDirectoryError), self._open_job_dir(claim.job) as directory:
             with suppress(FileExistsError):
                 os.mkdir(INVALID_FILES_DIR, 0o755, dir_fd=directory)
-            flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-            bad = os.open(INVALID_FILES_DIR, flags, dir_fd=directory)
+            bad = os.open(INVALID_FILES_DIR, _OPEN_DIRECTORY_FLAGS, dir_fd=directory)
             try:
                 stem = f"{claim.number:020d}-{quote(claim.node, safe='')}"
-                self._write(bad, f"{stem}.error", f"{error}\n".encode("utf-8", "backslashreplace"))
+                flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+                with open(os.open(f"{stem}.error", flags, 0o644, dir_fd=bad), "wb") as file:
+                    file.write(f"{error}\n".encode("utf-8", "backslashreplace"))
                 with suppress(FileNotFoundError):  # another server has done so
                     os.rename(claim.name, stem + claim.suffix, src_dir_fd=directory, dst_dir_fd=bad)
                 for name in sorted(os.listdir(bad))[: -2 * MAX_INVALID_FILES_PER_JOB]:
@@ -172,17 +167,11 @@ class TriggerDirectory:
         except FileNotFoundError:
             return []
 
-    def _write(self, directory: int, name: str, content: bytes) -> None:
-        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-        with open(os.open(name, flags, 0o644, dir_fd=directory), "wb") as file:
-            file.write(content)
-
     @contextmanager
     def _open_job_dir(self, job: str) -> Generator[int]:
         """Open a job's directory, and yield its file descriptor."""
         try:
-            flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-            descriptor = os.open(self._directory / job, flags)
+            descriptor = os.open(self._directory / job, _OPEN_DIRECTORY_FLAGS)
         except OSError as error:
             if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
                 raise _NoJobDirectoryError from error
@@ -238,9 +227,11 @@ class TriggerWatcher:
             try:
                 if self.mirror.healthy:
                     await self.scan()
-                self._report("")
+                self.fault = ""
             except (OSError, StoreError) as error:
-                self._report(str(error))
+                if str(error) not in ("", self.fault):
+                    log.warning("cannot handle trigger files, retrying: %s", ascii(str(error)))
+                self.fault = str(error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(SCAN_INTERVAL_SECONDS):
                     await self._wake.wait()
@@ -274,11 +265,7 @@ class TriggerWatcher:
             self._stuck.discard(claim.name)
         except OSError as error:
             if claim.name not in self._stuck:
-                log.warning(
-                    "cannot access a trigger file, retrying: %s",
-                    ascii(str(error)),
-                    extra={"job": ascii(claim.job)},
-                )
+                log.warning("cannot access a trigger file, retrying: %a", str(error), extra={"job": ascii(claim.job)})
             self._stuck.add(claim.name)
 
     async def _handle(self, claim: ClaimedFile) -> None:
@@ -302,10 +289,8 @@ class TriggerWatcher:
         await self._threads.run(self.directory.remove, claim)
 
     async def _trigger(self, claim: ClaimedFile, revision: int, content: bytes, written_at: TimeNs) -> int | None:
-        """Trigger the run if the server's mark still has this revision. Return its number, or None if something has
-        changed in the meantime.
-
-        Raises SpecError, JobError or ValueError for an invalid file."""
+        """Trigger the run if the server's mark still has this revision. Return the run's number, or None if something
+        has changed in the meantime. Raises SpecError, JobError or ValueError for an invalid file."""
         target = find_job(self.mirror, claim.job)
         if target is None:
             raise JobNotFoundError(claim.job)
@@ -316,13 +301,11 @@ class TriggerWatcher:
         )
         for warning in warnings:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
-        by = claim.node
+        build_trigger = partial(to_trigger, spec, by=claim.node, kind=Trigger.FILE, data=data, allow_past=True)
         key = self.mirror.keys.of(FILE_MARKS)(claim.node)
         return await self.requests.trigger(
             target.value.name,
-            lambda job, now: to_trigger(
-                spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, allow_past=True
-            ),
+            lambda job, now: build_trigger(job.parameters, now=now),
             guards=[Guard(key, revision)],
             extra_operations=[Put(key, encode(FileMark(claim.number)))],
         )
@@ -331,9 +314,3 @@ class TriggerWatcher:
         """Return a server's mark and its revision."""
         entry = await self.store.get(self.mirror.keys.of(FILE_MARKS)(node))
         return (0, 0) if entry is None else (FILE_MARKS.decode(entry.value).claim, entry.revision)
-
-    def _report(self, fault: str) -> None:
-        """Log when handling trigger files starts to fail."""
-        if fault and fault != self.fault:
-            log.warning("cannot handle trigger files, retrying: %s", ascii(fault))
-        self.fault = fault

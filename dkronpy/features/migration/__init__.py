@@ -5,8 +5,8 @@ as a shadow, whose fires are recorded but start nothing. `cutover/poller.py` on 
 scheduler's runs, and `compare/` matches them with the fires.
 
 `dkron take` starts the cutover, after which this cluster runs the job. `store/migrations.py` stores the request, and
-`cutover/coordinator.py` commits a revision of the job under which its fires wait. `cutover/driver_client.py` sends a request to
-each node, which calls the source's `driver.py` in a child process (`cluster/node/migration_requests.py`). The driver stops the
+`cutover/coordinator.py` commits a revision of the job under which its fires wait. `cutover/driver_client.py` asks each
+node to call the source's `driver.py` in a child process (`cluster/node/migration_requests.py`). The driver stops the
 old job and returns the cutover time. `model/cutover_rules.py` turns that time into backdated revisions of the job.
 
 A server that starts in a data directory of Dkron imports it before becoming ready: see `takeover.py`."""

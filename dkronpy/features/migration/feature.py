@@ -29,16 +29,14 @@ class MigrationFeature(Feature):
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
-        catalog = host.catalog
-        mirror = host.mirror
-        self.migrations = MigrationWriter(catalog.store, mirror, host.now)
-        self.comparisons = ComparisonStore(catalog.store, mirror, host.now, host.history, catalog.jobs)
+        self.migrations = MigrationWriter(host.catalog.store, host.mirror, host.now)
+        self.comparisons = ComparisonStore(host.catalog.store, host.mirror, host.now, host.history, host.catalog.jobs)
         self.service = MigrationService(host, self.comparisons)
-        self._takeover = DkronTakeover(host.settings(), catalog, host.history, host.members, host.waiting)
+        self._takeover = DkronTakeover(host)
         self._takeover.check_addresses()
-        mirror.subscribe(self._yield_to_takeover, TAKEOVER)
+        host.mirror.subscribe(self._yield_to_takeover, TAKEOVER)
 
-        self.api_hooks = [MigrationHooks(mirror)]
+        self.api_hooks = [MigrationHooks(host.mirror)]
         self.term_tasks = [partial(MigrationTask, self.service)]
         self.checks = build_migration_checks(host, self.comparisons, self._takeover)
         self.rpc_handlers[REFRESH_PATH] = self.service.handler()

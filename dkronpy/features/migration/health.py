@@ -22,11 +22,9 @@ DOUBLE_RUN_ALARM_DELAY_SECONDS: Final = 10.0
 """The delay gives a new leader time to read the stored comparisons with the old schedulers."""
 
 
-def build_migration_checks(
-    host: FeatureHost, comparisons: ComparisonStore, takeover: DkronTakeover
-) -> list[HealthCheck]:
+def build_migration_checks(host: FeatureHost, store: ComparisonStore, takeover: DkronTakeover) -> list[HealthCheck]:
     def running_twice() -> dict[str, Fault]:
-        names = comparisons.jobs_running_twice() if host.is_leader() else ()  # only the leader has read the comparisons
+        names = store.jobs_running_twice() if host.is_leader() else ()  # only the leader has read the comparisons
         return {"twice": build_double_run_fault(names)} if names else {}
 
     return [
@@ -35,11 +33,7 @@ def build_migration_checks(
             probe=lambda: find_cutover_faults(migrating_jobs(host.mirror)),
             resolved_text="No job is stuck between two schedulers any more",
         ),
-        ClusterCheck(
-            name="twice",
-            probe=running_twice,
-            resolved_text="No job is seen to run twice any more",
-        ),
+        ClusterCheck(name="twice", probe=running_twice, resolved_text="No job is seen to run twice any more"),
         NodeCheck(
             name="dkron",
             probe=takeover.faults,
@@ -62,20 +56,17 @@ def find_cutover_faults(migrations: Iterable[tuple[Job, Migration]]) -> dict[str
         return {}
     advice = "Their fires wait. If that can't be repaired, end the switch with --by-hand and --done."
     details = f"{join_sentences(stuck[:MAX_LISTED_NAMES])} {advice}"
-    return {
-        "switch": Fault(
-            "Jobs are stuck between two schedulers.", details, CUTOVER_ALARM_DELAY_SECONDS, updates_alarm=True
-        )
-    }
+    title = "Jobs are stuck between two schedulers."
+    return {"switch": Fault(title, details, CUTOVER_ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
 def build_double_run_fault(names: Sequence[str]) -> Fault:
     """Return the fault for jobs that their old schedulers still run after the cutover."""
     return Fault(
         "Jobs run twice: here and at their old scheduler.",
-        f"It runs these again, although they were taken from it: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. Stop them there, and "
-        "in any tool that writes its configuration. This ends when a later fire has run only here. "
-        f"To see where and when: dkron compare {names[0]}",
+        f"It runs these again, although they were taken from it: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
+        "Stop them there, and in any tool that writes its configuration. "
+        f"This ends when a later fire has run only here. To see where and when: dkron compare {names[0]}",
         DOUBLE_RUN_ALARM_DELAY_SECONDS,
         updates_alarm=True,
     )

@@ -47,22 +47,22 @@ class MigrationService:
         self._name = host.settings().node_name
         self._mirror = host.mirror
         self._comparisons = comparisons
-        self._observer: OldSchedulerPoller | None = None
+        self._poller: OldSchedulerPoller | None = None
 
     async def lead(self, term: TermContext) -> None:
         """Run the leader's tasks until cancelled. The leader of a standby cluster does nothing."""
         if self._host.is_scheduling_held():
             await asyncio.Event().wait()  # promoting the standby starts a new term, and so a new call
         resources = term.resources
-        ask = DriverClient(term.node_requests, term.epoch.node).send
-        self._observer = OldSchedulerPoller(self._mirror, self._comparisons, ask, resources.members, resources.now)
-        tasks = [self._observer.run, CutoverCoordinator(resources.catalog, ask, resources.members).run]
+        send = DriverClient(term.node_requests, term.epoch.node).send
+        self._poller = OldSchedulerPoller(self._mirror, self._comparisons, send, resources.members, resources.now)
+        tasks = [self._poller.run, CutoverCoordinator(resources.catalog, send, resources.members).run]
         try:
             async with asyncio.TaskGroup() as group:
                 for task in tasks:
                     start_critical_task(group, task(), task.__qualname__)
         finally:
-            self._observer = None
+            self._poller = None
 
     async def refresh(self) -> str:
         """Make the leader poll now, and wait for the results. Return why they are incomplete, or ""."""
@@ -74,10 +74,9 @@ class MigrationService:
         leader = next((member for member in self._host.nodes() if member.name == name), None)
         if leader is None:
             return "no server leads"
+        too_old = "its release can't ask old schedulers: upgrade it"
         try:
-            async with rpc_timeout(
-                REFRESH_TIMEOUT_SECONDS, unsupported_message="its release can't ask old schedulers: upgrade it"
-            ):
+            async with rpc_timeout(REFRESH_TIMEOUT_SECONDS, unsupported_message=too_old):
                 reply = await self._request_refresh(leader)
                 await self._mirror.wait_for_revision(reply.revision)
         except ConnectionError as error:
@@ -85,24 +84,22 @@ class MigrationService:
         return reply.lacking
 
     async def _request_refresh(self, leader: Member) -> RefreshResponse:
+        revision = self._mirror.revision
         if leader.name == self._name:
-            return await self._poll(self._mirror.revision)
+            return await self._poll(revision)
         address = leader.tags["rpc_addr"]
-        return await _ENDPOINT.call(
-            self._host.dialer, self._name, self._host.rpc_keys, leader.name, address, self._mirror.revision
-        )
+        return await _ENDPOINT.call(self._host.dialer, self._name, self._host.rpc_keys, leader.name, address, revision)
 
     async def _poll(self, revision: int) -> RefreshResponse:
         """Poll the old schedulers of all jobs that existed at a store revision."""
         await self._mirror.wait_for_revision(revision)
-        problem = LEADER_CHANGING_MESSAGE if self._observer is None else await self._observer.refresh()
+        problem = LEADER_CHANGING_MESSAGE if self._poller is None else await self._poller.refresh()
         return RefreshResponse(problem, self._mirror.revision)
 
     def handler(self) -> Handler:
         """Return the handler for other servers' refresh requests."""
-        return _ENDPOINT.request_handler(
-            self._name, self._host.rpc_keys, self._poll, timeout_seconds=REFRESH_TIMEOUT_SECONDS + 1
-        )
+        timeout = REFRESH_TIMEOUT_SECONDS + 1
+        return _ENDPOINT.request_handler(self._name, self._host.rpc_keys, self._poll, timeout_seconds=timeout)
 
 
 @dataclass(eq=False)

@@ -15,22 +15,22 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.api.jobs.restore import JobBackup
-from dkronpy.cluster.config import Settings, TakeOver
+from dkronpy.cluster.config import TakeOver
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.features.feature import FeatureHost
 from dkronpy.features.migration.importer.dump import DumpError
 from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.kinds import TAKEOVER
 from dkronpy.features.migration.model.takeover import DkronTakeoverState, RaftLogPosition
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
 from dkronpy.features.migration.sources.dkron.importer import convert_dump
-from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.writing import JobError, Writer
-from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import join_names
 
@@ -48,26 +48,16 @@ DKRON_1_FILE: Final = "dkron.db"
 
 
 class DkronTakeover(Writer):
-    """Carries out one server's part of the takeover, and sets `waiting` when it must wait for other servers."""
+    """Carries out one server's part of the takeover, and sets `host.waiting` when it must wait for other servers."""
 
-    def __init__(
-        self,
-        settings: Settings,
-        catalog: Catalog,
-        history: History,
-        members: Callable[[], Sequence[Member]],
-        waiting: asyncio.Event,
-    ) -> None:
-        super().__init__(catalog.store, catalog.mirror, catalog.now)
-        self._settings = settings
-        self._name = settings.node_name
-        self._raft_dir = settings.data_dir.absolute() / "raft"
-        self._catalog = catalog
-        self._history = history
-        self._members = members
-        self._enabled = settings.take_over is not TakeOver.NEVER
-        self._has_data = self._enabled and is_data_dir(settings.data_dir)
-        self._waiting = waiting
+    def __init__(self, host: FeatureHost) -> None:
+        super().__init__(host.catalog.store, host.catalog.mirror, host.catalog.now)
+        self._host = host
+        self._settings = host.settings()
+        self._name = self._settings.node_name
+        self._raft_dir = self._settings.data_dir.absolute() / "raft"
+        self._enabled = self._settings.take_over is not TakeOver.NEVER
+        self._has_data = self._enabled and is_data_dir(self._settings.data_dir)
         self._newer_data_warning = ""
         """A warning if Dkron has used the directory since the takeover."""
 
@@ -94,7 +84,7 @@ class DkronTakeover(Writer):
         return state.describe_progress() if self._has_data or any(map(self._is_alive, state.logs)) else None
 
     def _is_alive(self, server: str) -> bool:
-        return any(member.name == server and member.is_alive and not _is_dkron(member) for member in self._members())
+        return any(each.name == server and each.is_alive and not _is_dkron(each) for each in self._host.members())
 
     async def run(self) -> None:
         """Return once the cluster has Dkron's jobs, or needs none from this server. The mirror must be loaded. Raises
@@ -122,9 +112,8 @@ class DkronTakeover(Writer):
         try:
             return await asyncio.to_thread(read_data_dir, self._raft_dir.parent)
         except DumpError as error:
-            raise StartError(
-                f"can't take over Dkron's jobs: {error}. To start without this directory, add --take-over=never"
-            ) from error
+            fix = "To start without this directory, add --take-over=never"
+            raise StartError(f"can't take over Dkron's jobs: {error}. {fix}") from error
 
     async def _offer(self, data: DkronData) -> None:
         """Offer this server's Raft log until the takeover ends, and import the data if this server is chosen."""
@@ -134,7 +123,7 @@ class DkronTakeover(Writer):
         def offering(state: DkronTakeoverState) -> DkronTakeoverState:
             used = any(not job.value.source for job in self._mirror.jobs.values())
             alone = self._settings.take_over is TakeOver.ALONE and not self._is_alive(state.taker)
-            return state.with_offer(self._name, own_log, alone=alone, has_jobs=used, now=self._catalog.now())
+            return state.with_offer(self._name, own_log, alone=alone, has_jobs=used, now=self._now())
 
         while not (state := self._state).ended:
             # The offer is checked in every round, because a starting server may switch to another server's store.
@@ -146,18 +135,18 @@ class DkronTakeover(Writer):
                 if state.describe_progress() != last_message:
                     last_message = state.describe_progress()
                     log.info("%s", last_message)
-                self._waiting.set()
+                self._host.waiting.set()
                 await asyncio.sleep(POLL_INTERVAL_SECONDS)
 
     # ---- the import
 
     async def _import_data(self, data: DkronData, *, catch_up: bool) -> None:
         """Write the jobs and executions. With `catch_up`, the fires since Dkron stopped are still due."""
-        jobs = await asyncio.to_thread(convert_dump, data.dump, now=self._catalog.now())
+        jobs = await asyncio.to_thread(convert_dump, data.dump, now=self._now())
         backup = JobBackup((job.document for job in jobs if not job.problem), self._mirror)
         since = _unfired_since(data, jobs) if catch_up else {}
         try:
-            await backup.store(self._catalog.jobs, by=EDIT_AUTHOR, since=since)
+            await backup.store(self._host.catalog.jobs, by=EDIT_AUTHOR, since=since)
         except JobError as error:
             raise StartError(f"jobs have changed during the takeover ({error}): start this server again") from error
         imported = [job for job in jobs if not job.problem and job.name in backup.jobs]
@@ -166,11 +155,9 @@ class DkronTakeover(Writer):
         refused += [(name, str(error)) for name, error in backup.refused]
         _log_changes(imported, refused)
         left_out = tuple(name for name, _ in refused[:MAX_LISTED_REJECTED_JOBS])
-        await self._update_state(lambda state: replace(state, ended=self._catalog.now(), left_out=left_out))
-        log.info(
-            "took over %d of Dkron's %d jobs and %d executions from %s; its files are unchanged",
-            *(len(imported), len(jobs), executions, self._raft_dir),
-        )
+        await self._update_state(lambda state: replace(state, ended=self._now(), left_out=left_out))
+        counts = f"{len(imported)} of Dkron's {len(jobs)} jobs and {executions} executions"
+        log.info("took over %s from %s; its files are unchanged", counts, self._raft_dir)
 
     async def _write_executions(self, job: ImportedJob) -> int:
         """Write the job's executions to the history, and return how many were valid."""
@@ -181,7 +168,7 @@ class DkronTakeover(Writer):
             except SpecError as error:
                 log.warning("left out Dkron's execution %s: %s", execution["group"], error, extra={"job": job.name})
         if parsed:
-            await self._history.write([each for each, _ in parsed], [output for _, output in parsed if output])
+            await self._host.history.write([each for each, _ in parsed], [output for _, output in parsed if output])
         return len(parsed)
 
     # ---- warnings after the takeover
@@ -198,14 +185,12 @@ class DkronTakeover(Writer):
             return
         # If a quorum offered its logs, extra entries from before the takeover don't count: Dkron never committed them.
         if data.last_written > state.ended or state.missing_voters:
-            self._newer_data_warning = (
-                f"{self._raft_dir} has changes that were not taken over: dkron import dkron {self._raft_dir} --replace "
-                "imports them"
-            )
+            fix = f"dkron import dkron {self._raft_dir} --replace imports them"
+            self._newer_data_warning = f"{self._raft_dir} has changes that were not taken over: {fix}"
 
     def faults(self) -> list[str]:
         """Return a message if some nodes still run Dkron. Jobs that also have other nodes would skip them silently."""
-        if remaining := sorted(member.name for member in self._members() if member.is_alive and _is_dkron(member)):
+        if remaining := sorted(member.name for member in self._host.members() if member.is_alive and _is_dkron(member)):
             return [f"Dkron still runs on {join_names(remaining)}: these nodes get no jobs until you replace it"]
         return []
 
@@ -223,7 +208,8 @@ class DkronTakeover(Writer):
         """Return another place where a Dkron has left its data, and how to import it."""
         hidden = os.path.isdir(PACKAGE_DATA_DIR) and not os.access(PACKAGE_DATA_DIR, os.X_OK)
         if hidden or is_data_dir(PACKAGE_DATA_DIR):
-            return f"{PACKAGE_DATA_DIR}: stop both, copy its raft/ to {self._raft_dir} for this server's user, and start again"
+            fix = f"stop both, copy its raft/ to {self._raft_dir} for this server's user, and start again"
+            return f"{PACKAGE_DATA_DIR}: {fix}"
         name = next(iter(self._settings.backend_machine), DKRON_1_FILE)
         if not os.path.isfile(name):
             return ""
@@ -236,9 +222,8 @@ class DkronTakeover(Writer):
         if state.ended and not state.taker:
             return f"Dkron's jobs were not taken over, because the cluster has jobs of its own: {command} adds them"
         if missing := [name for name in state.left_out if name not in self._mirror.jobs]:
-            return (
-                f"Dkron's jobs {join_names(missing)} were not taken over, and don't run: {command} --dry-run says why"
-            )
+            names = join_names(missing)
+            return f"Dkron's jobs {names} were not taken over, and don't run: {command} --dry-run says why"
         return self._newer_data_warning
 
 
@@ -255,9 +240,8 @@ def _unfired_since(data: DkronData, jobs: Sequence[ImportedJob]) -> dict[str, Ti
         except ValueError:  # the next fire is after the year 2262, so none is overdue
             continue
         # Dkron stores a job's next fire before it starts a run, but not when it skips one, so `next` may be stale.
-        since[job.name] = max(
-            next_fire - 1, data.last_written - MAX_START_DELAY_NS, *(run["group"] or 0 for run in job.executions)
-        )
+        run_starts = [run["group"] or 0 for run in job.executions]
+        since[job.name] = max(next_fire - 1, data.last_written - MAX_START_DELAY_NS, *run_starts)
     return since
 
 

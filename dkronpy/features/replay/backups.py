@@ -12,15 +12,8 @@ from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.replay.recording import (
-    LOOKBACK_NS,
-    ClusterRecording,
-    RecordedJob,
-    collect_pauses,
-    definitions_since_creation,
-    retention_category,
-    scheduling_since,
-)
+from dkronpy.features.replay import recording
+from dkronpy.features.replay.recording import ClusterRecording, RecordedJob
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.storage.backup.file import BackupExecution, BackupHeader, BackupLine, BackupValue
 from dkronpy.storage.catalog.keys import Keys
@@ -47,10 +40,10 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
                     stored[kind_name][keys.kinds[kind_name].id(name, rest)] = keys.kinds[kind_name].decode(value)
             case BackupExecution(execution):  # newest first
                 # Of the older executions, the newest of each category is kept. It shows how far the history goes back.
-                if execution.group < start - LOOKBACK_NS:
-                    if (execution.job, retention_category(execution)) in older:
+                if execution.group < start - recording.LOOKBACK_NS:
+                    if (execution.job, recording.retention_category(execution)) in older:
                         continue
-                    older.add((execution.job, retention_category(execution)))
+                    older.add((execution.job, recording.retention_category(execution)))
                 executions[execution.job][execution.key] = execution
             case _:
                 continue
@@ -62,21 +55,15 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
         edits[name].append(edit.job)
     jobs: dict[str, RecordedJob] = {}
     for name, job in stored["jobs"].items():
-        definitions = definitions_since_creation(edits[name]) or [job]
+        definitions = recording.definitions_since_creation(edits[name]) or [job]
         state = stored["states"].get(name, JobState())
         decided = _decided_until(stored["cursor"].get(None, Cursor(0)), definitions, state)
         jobs[name] = RecordedJob(definitions, list(executions[name].values()), state, decided)
     pairing = stored["standby"].get(None)
-    return ClusterRecording(
-        source,
-        version,
-        jobs,
-        stored["calendars"],
-        stored["groups"],
-        collect_pauses(stored["activity"].values(), stored["pause"].get(None)),
-        0 if pairing is None else scheduling_since(pairing.since, standby=pairing.is_dormant),
-        zone=stored["timezone"].get(None),
-    )
+    since = 0 if pairing is None else recording.scheduling_since(pairing.since, standby=pairing.is_dormant)
+    pauses = recording.collect_pauses(stored["activity"].values(), stored["pause"].get(None))
+    zone = stored["timezone"].get(None)
+    return ClusterRecording(source, version, jobs, stored["calendars"], stored["groups"], pauses, since, zone=zone)
 
 
 def _decided_until(cursor: Cursor, definitions: Sequence[Job], state: JobState) -> TimeNs:

@@ -50,23 +50,18 @@ class ConcurrentRuns:
                 del self._active[key][run]
         return list({run: None for key in _keys(job.name, job.concurrency_groups) for run in self._active[key]})
 
-    def placeholders_beside(
-        self, run: RecordedRun, job: Job, now: TimeNs, estimate: OverlapEstimate
-    ) -> list[Execution]:
+    def placeholders_beside(self, run: RecordedRun, job: Job, at: TimeNs, estimate: OverlapEstimate) -> list[Execution]:
         """Return placeholders for the other runs that the leader knew when it decided about `run`."""
-        active = self.active_runs(job, now)
-        others = (other for other in active if other is not run and _was_decided_before(other, run, now, estimate))
-        placeholders = [each for other in others if (each := _to_placeholder(other, now, estimate)) is not None]
-        if estimate is not OverlapEstimate.LEAST:
-            return placeholders
-        # Which groups the queued runs of a job wait for is uncertain just after an edit.
-        return [
-            each
-            for each in placeholders
-            if not each.is_waiting
-            or each.job == job.name
-            or len(self._jobs[each.job].possible_definitions(now + 1)) == 1
-        ]
+        placeholders: list[Execution] = []
+        for other in self.active_runs(job, at):
+            placeholder = _to_placeholder(other, at, estimate)
+            if other is run or placeholder is None or not _was_decided_before(other, run, at, estimate):
+                continue
+            # Which groups the queued runs of another job wait for is uncertain just after an edit of that job.
+            must_be_sure = estimate is OverlapEstimate.LEAST and placeholder.is_waiting and placeholder.job != job.name
+            if not must_be_sure or len(self._jobs[placeholder.job].possible_definitions(at + 1)) == 1:
+                placeholders.append(placeholder)
+        return placeholders
 
 
 def _keys(job: str, groups: Iterable[str]) -> list[tuple[str, str]]:
@@ -108,12 +103,5 @@ def queued_placeholder(run: Execution) -> Execution:
 
 def running_placeholder(run: Execution) -> Execution:
     """Return an execution that keeps a run in flight."""
-    return Execution(
-        run.job,
-        run.group,
-        1,
-        SCENARIO_NODE,
-        State.RUNNING,
-        spool=SCENARIO_NODE,
-        concurrency_group=run.concurrency_group,
-    )
+    node = SCENARIO_NODE
+    return Execution(run.job, run.group, 1, node, State.RUNNING, spool=node, concurrency_group=run.concurrency_group)

@@ -13,7 +13,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
-from dkronpy.features.replay.findings import DecisionTopic, Deviation, RecordingGap, ReplayFindings
+from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun, when_lost
 from dkronpy.features.replay.scenarios import ReplayScenario
 
@@ -43,7 +43,6 @@ def _as_first_known(execution: Execution) -> Execution:
 def _check_attempt(
     record: RecordedJob, failed: Sequence[Execution], retries: Sequence[Execution], findings: ReplayFindings
 ) -> None:
-    recorded = [_delay(retry) for retry in retries]
     # For each failure, compute the retry delay under every job definition that the leader may have known.
     candidates = [
         [_replay_retry_delay(job, each) for job in record.possible_definitions(each.finished or 0, END_OF_TIME_NS)]
@@ -51,24 +50,20 @@ def _check_attempt(
     ]
     likely = [delays[0] for delays in candidates if delays[0] is not None]
     possible = {delay for delays in candidates for delay in delays}
-    min_retries = sum(
-        None not in delays and not _may_be_final(each) for each, delays in zip(failed, candidates, strict=True)
-    )
+    pairs = zip(failed, candidates, strict=True)
+    min_retries = sum(None not in delays and not _may_be_final(each) for each, delays in pairs)
     max_retries = sum(set(delays) != {None} for delays in candidates)
     timed = [_delay(retry) for retry in retries if retry.not_before]
     if len(likely) == len(retries) and set(timed) <= set(likely):
         findings.add_agreement(DecisionTopic.RETRY, record.name)
     elif min_retries <= len(retries) <= max_retries and set(timed) <= possible:
-        findings.add_unchecked(
-            RecordingGap.NODES if any(map(_may_be_final, failed)) else RecordingGap.TIMING, record.name
-        )
+        gap = RecordingGap.NODES if any(map(_may_be_final, failed)) else RecordingGap.TIMING
+        findings.add_unchecked(gap, record.name)
     else:
         number = failed[0].attempt + 1
-        recorded_text = _describe_retries(number, recorded)
-        replayed_text = _describe_retries(number, likely)
-        findings.add_deviation(
-            Deviation(failed[0].fire, record.name, DecisionTopic.RETRY, recorded_text, replayed_text)
-        )
+        recorded = _describe_retries(number, [_delay(retry) for retry in retries])
+        replayed = _describe_retries(number, likely)
+        findings.add_deviation(failed[0].fire, record.name, DecisionTopic.RETRY, recorded, replayed)
 
 
 def _replay_retry_delay(job: Job, failed: Execution) -> DurationNs | None:
@@ -122,15 +117,11 @@ def check_dependent(
         jobs = record.possible_definitions(first.fire + 1)
         starting = next((job for job in jobs if any(_replay_triggered_runs(job, [parents[key] for key in keys]))), None)
         if starting is None:
-            findings.add_deviation(
-                Deviation(
-                    first.fire, record.name, DecisionTopic.DEPENDENT, _describe_trigger(first), _NOT_TRIGGERED_TEXT
-                )
-            )
+            recorded = _describe_trigger(first)
+            findings.add_deviation(first.fire, record.name, DecisionTopic.DEPENDENT, recorded, _NOT_TRIGGERED_TEXT)
         else:
-            findings.add_agreement(
-                DecisionTopic.DEPENDENT, record.name, None if starting is jobs[0] else RecordingGap.TIMING
-            )
+            gap = None if starting is jobs[0] else RecordingGap.TIMING
+            findings.add_agreement(DecisionTopic.DEPENDENT, record.name, gap)
     _check_unused(record, [run for run in unused.values() if start <= run.ended <= end], findings)
 
 
@@ -148,11 +139,8 @@ def _check_unused(record: RecordedJob, runs: Sequence[RecordedRun], findings: Re
         if gap is None:
             findings.checked[DecisionTopic.DEPENDENT] += len(ended) - len(started)
             for each in started:
-                findings.add_deviation(
-                    Deviation(
-                        each.fire, record.name, DecisionTopic.DEPENDENT, _NOT_TRIGGERED_TEXT, _describe_trigger(each)
-                    )
-                )
+                replayed = _describe_trigger(each)
+                findings.add_deviation(each.fire, record.name, DecisionTopic.DEPENDENT, _NOT_TRIGGERED_TEXT, replayed)
         elif started:
             findings.add_unchecked(gap, record.name, 0 if gap is RecordingGap.UNDECIDED else len(started))
 

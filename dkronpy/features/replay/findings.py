@@ -55,12 +55,14 @@ GAP_MESSAGES: Final = {
     RecordingGap.TIMING: "the outcome depends on when the leader learned of a result, an edit or a pause",
     RecordingGap.CALENDAR: "the outcome fits only if a calendar was different then; a backup has more of its revisions",
     RecordingGap.GROUP: "the outcome fits only if a concurrency group had more places then",
-    RecordingGap.ZONE: "the outcome fits only if the servers have another time zone than this machine: name it with --timezone",
+    RecordingGap.ZONE: "the outcome fits only if the servers have another time zone than this machine: "
+    "name it with --timezone",
     RecordingGap.CLOCK: "a clock was set back at about that time",
     RecordingGap.MERGED: "fires share a record, so only the first of them and their number were checked",
     RecordingGap.WAIT: "runs started late, and the record doesn't say whether they were queued; 0.1.0 never does",
     RecordingGap.PRUNED: "the outcome depends on runs that the history may no longer have",
-    RecordingGap.FORGOTTEN: "fires before the oldest record were not compared, because the history may have dropped them",
+    RecordingGap.FORGOTTEN: "fires before the oldest record were not compared, "
+    "because the history may have dropped them",
     RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
     RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill",
     RecordingGap.ELSEWHERE: "the job runs elsewhere",
@@ -87,9 +89,9 @@ class ReplayFindings:
         else:
             self.add_unchecked(gap, job)
 
-    def add_deviation(self, deviation: Deviation) -> None:
-        self.checked[deviation.topic] += 1
-        self.deviations.append(deviation)
+    def add_deviation(self, at: TimeNs, job: str, topic: DecisionTopic, recorded: str, replayed: str) -> None:
+        self.checked[topic] += 1
+        self.deviations.append(Deviation(at, job, topic, recorded, replayed))
 
     def add_unchecked(self, gap: RecordingGap, job: str, decisions: int = 1) -> None:
         self.gaps[gap][job] += decisions

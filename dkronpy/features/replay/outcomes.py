@@ -1,5 +1,4 @@
-"""Replays the leader's decision on each recorded run: whether it starts, waits or is skipped, and how it leaves the
-queue.
+"""Replays the leader's decisions on each recorded run: whether it starts, waits or is skipped, and how a wait ends.
 
 A scenario is a guess at what the leader knew at that moment. Scenarios are tried from the likeliest on, until one gives
 the recorded outcome. A less likely scenario comes with a gap, which names the missing information that it relies on."""
@@ -24,9 +23,10 @@ from dkronpy.features.replay.concurrent_runs import (
     queued_placeholder,
     running_placeholder,
 )
-from dkronpy.features.replay.findings import DecisionTopic, Deviation, RecordingGap, ReplayFindings
+from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun
 from dkronpy.features.replay.scenarios import ReplayScenario
+from dkronpy.storage.history.rules import MAX_INT64
 
 OUTCOME_RUNS: Final = "runs"
 OUTCOME_WAITS: Final = "waits"
@@ -37,6 +37,8 @@ _NO_QUEUE_POLICIES: Final = frozenset({Concurrency.ALLOW, Concurrency.FORBID})
 """Policies by which runs don't wait for others of their job."""
 _UNCONDITIONAL_REASONS: Final = frozenset({Reason.PAUSED, Reason.EXCLUDED, Reason.SHADOW, Reason.DISABLED})
 """Reasons that depend neither on nodes or other runs, nor on when the leader decides."""
+_Guess = tuple[ReplayScenario, RecordingGap | None]
+"""A scenario, and the gap that it relies on."""
 
 
 def describe_outcome(execution: Execution | None) -> str:
@@ -70,10 +72,8 @@ def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[Repl
         if waited_for in ("", Reason.GROUP_FULL) and job.concurrency_groups:
             used_slots = Counter(each.concurrency_group for each in runs)
             free = [name for name, slots in scenario.limits.items() for _ in range(slots - used_slots[name])]
-            holders = [
-                running_placeholder(Execution("", number, concurrency_group=name)) for number, name in enumerate(free)
-            ]
-            yield changed(scenario, runs=[*runs, *holders])
+            holders = [Execution("", number, concurrency_group=name) for number, name in enumerate(free)]
+            yield changed(scenario, runs=[*runs, *map(running_placeholder, holders)])
     elif first.reason == Reason.OVERLAP and "in flight" in first.error:
         yield changed(scenario, runs=[*runs, busy])
     elif first.reason in (Reason.OVERLAP, Reason.QUEUE_FULL):
@@ -81,10 +81,8 @@ def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[Repl
         stated = re.match(r"\d+", first.error)
         missing = int(stated[0]) if stated else 1
         missing -= sum(each.job == job.name and each.is_waiting and each.trigger is first.trigger for each in runs)
-        queue = [
-            queued_placeholder(Execution(job.name, number + 1, trigger=first.trigger)) for number in range(missing)
-        ]
-        yield changed(scenario, runs=[*runs, *queue])
+        queue = [Execution(job.name, number + 1, trigger=first.trigger) for number in range(missing)]
+        yield changed(scenario, runs=[*runs, *map(queued_placeholder, queue)])
 
 
 class OutcomeCheck:
@@ -120,7 +118,7 @@ class OutcomeCheck:
             findings.add_unchecked(RecordingGap.PRUNED if first.attempt else RecordingGap.MERGED, record.name)
         else:
             replayed = list[str]()
-            for scenario, expected, gap in self._scenarios(run, jobs):
+            for (scenario, gap), expected in self._scenarios(run, jobs):
                 replayed.append(describe_outcome(scenario.decide(first)))
                 if replayed[-1] in expected:
                     findings.add_agreement(DecisionTopic.OUTCOME, record.name, gap)
@@ -131,35 +129,29 @@ class OutcomeCheck:
                 findings.add_unchecked(gap, record.name)
                 return
             topic = DecisionTopic.FIRE if replayed[0] == OUTCOME_NO_FIRE else DecisionTopic.OUTCOME
-            findings.add_deviation(Deviation(first.fire, record.name, topic, _first_outcomes(run)[0], replayed[0]))
+            findings.add_deviation(first.fire, record.name, topic, _first_outcomes(run)[0], replayed[0])
 
-    def _scenarios(
-        self, run: RecordedRun, jobs: Sequence[Job]
-    ) -> Iterator[tuple[ReplayScenario, Sequence[str], RecordingGap | None]]:
-        """Yield the scenarios in which the run may have been decided, the likeliest first. With each come the outcomes
-        that count as agreement, and the gap that the scenario relies on."""
+    def _scenarios(self, run: RecordedRun, jobs: Sequence[Job]) -> Iterator[tuple[_Guess, Sequence[str]]]:
+        """Yield the guesses for the run's decision, the likeliest first, with the outcomes that count as agreement."""
         first = run.first
         expected = _first_outcomes(run)
         for scenario, gap in self._base_scenarios(run, jobs):
             if first.count > 1:  # a record that merges several fires doesn't say when each was decided
                 on_time = changed(scenario, now=first.fire)
-                yield on_time, expected if first.reason in _UNCONDITIONAL_REASONS else (OUTCOME_RUNS,), gap
+                yield (on_time, gap), expected if first.reason in _UNCONDITIONAL_REASONS else (OUTCOME_RUNS,)
                 continue
             if not run.lacked_nodes:
                 for with_runs, runs_gap in self._with_concurrent_runs(run, scenario):
-                    yield with_runs, expected, gap or runs_gap
+                    yield (with_runs, gap or runs_gap), expected
             if _may_have_lacked_nodes(run, scenario.job, self._concurrent.active_runs(scenario.job, run.decided)):
-                yield scenario, (OUTCOME_RUNS,), gap or RecordingGap.NODES
+                yield (scenario, gap or RecordingGap.NODES), (OUTCOME_RUNS,)
 
-    def _with_concurrent_runs(
-        self, run: RecordedRun, empty: ReplayScenario
-    ) -> Iterator[tuple[ReplayScenario, RecordingGap | None]]:
+    def _with_concurrent_runs(self, run: RecordedRun, empty: ReplayScenario) -> Iterator[_Guess]:
         """Yield the scenario with the other runs that the leader may have known."""
         scenarios: list[ReplayScenario] = []
         for estimate in OverlapEstimate:
-            scenarios.append(
-                self._with_runs(empty, self._concurrent.placeholders_beside(run, empty.job, run.decided, estimate))
-            )
+            others = self._concurrent.placeholders_beside(run, empty.job, run.decided, estimate)
+            scenarios.append(self._with_runs(empty, others))
             yield scenarios[-1], None if estimate is OverlapEstimate.LIKELY else RecordingGap.TIMING
         for scenario in scenarios:
             yield from ((obstructed, RecordingGap.TIMING) for obstructed in _with_obstacles(scenario, run))
@@ -167,9 +159,7 @@ class OutcomeCheck:
             if (with_slots := self._with_more_slots(scenario)) is not None:
                 yield with_slots, RecordingGap.GROUP
 
-    def _base_scenarios(
-        self, run: RecordedRun, jobs: Sequence[Job]
-    ) -> Iterator[tuple[ReplayScenario, RecordingGap | None]]:
+    def _base_scenarios(self, run: RecordedRun, jobs: Sequence[Job]) -> Iterator[_Guess]:
         """Yield a scenario without other runs for each definition, pause and calendar that may have applied."""
         recording = self._recording
         first = run.first
@@ -182,18 +172,12 @@ class OutcomeCheck:
         for job in jobs:
             for pause in dict.fromkeys(pauses):
                 gap = None if job is jobs[0] and pause is pauses[0] else RecordingGap.TIMING
-                yield ReplayScenario(job, run.decided, pause=pause, exclusions=recording.exclusions), gap
-                records = recording.exclusions.records
-                certain = {
-                    name: each
-                    for name, each in records.items()
-                    if not recording.is_calendar_uncertain(name, first.fire)
-                }
-                if len(certain) < len(records):
-                    yield (
-                        ReplayScenario(job, run.decided, pause=pause, exclusions=Exclusions(certain)),
-                        RecordingGap.CALENDAR,
-                    )
+                scenario = ReplayScenario(job, run.decided, pause=pause, exclusions=recording.exclusions)
+                yield scenario, gap
+                calendars = recording.exclusions.records
+                if uncertain := {name for name in calendars if recording.is_calendar_uncertain(name, first.fire)}:
+                    certain = {name: each for name, each in calendars.items() if name not in uncertain}
+                    yield changed(scenario, exclusions=Exclusions(certain)), RecordingGap.CALENDAR
 
     def _find_gap(self, record: RecordedJob, run: RecordedRun) -> RecordingGap | None:
         """Return the gap in the record that explains a decision which no scenario leads to."""
@@ -203,9 +187,8 @@ class OutcomeCheck:
             names: Collection[str] = [named[1]] if named else []
             if not first.error:  # merged records lose the message that names the calendar
                 names = self._recording.calendars
-            if any(self._recording.is_calendar_uncertain(name, first.fire) for name in names) or not (
-                first.error or names
-            ):
+            is_uncertain = any(self._recording.is_calendar_uncertain(name, first.fire) for name in names)
+            if is_uncertain or not (first.error or names):
                 return RecordingGap.CALENDAR
         if first.reason == Reason.SHADOW and not record.definition_at(first.fire).shadow:
             return RecordingGap.NODES  # during a cutover, the old scheduler still ran the job on all chosen nodes
@@ -213,26 +196,17 @@ class OutcomeCheck:
 
     def _with_runs(self, scenario: ReplayScenario, runs: Sequence[Execution]) -> ReplayScenario:
         groups = self._recording.groups
-        jobs = self._recording.jobs
         waiting = sorted({run.job for run in runs if run.is_waiting} - {scenario.job.name})
-        return changed(
-            scenario,
-            runs=runs,
-            others=[jobs[name].definition_at(scenario.now + 1) for name in waiting],
-            limits={name: groups.get(name, ConcurrencyGroup()).max for name in scenario.job.concurrency_groups},
-        )
+        others = [self._recording.jobs[name].definition_at(scenario.now + 1) for name in waiting]
+        limits = {name: groups.get(name, ConcurrencyGroup()).max for name in scenario.job.concurrency_groups}
+        return changed(scenario, runs=runs, others=others, limits=limits)
 
     def _with_more_slots(self, scenario: ReplayScenario) -> ReplayScenario | None:
         """Return the scenario with room in those groups whose size at the time is unknown; None if there are none."""
         groups = self._recording.groups
-        unknown = [
-            name
-            for name in scenario.limits
-            if name not in groups or groups[name].since > scenario.now - MAX_EDIT_DELAY_NS
-        ]
-        return (
-            changed(scenario, limits={**scenario.limits, **dict.fromkeys(unknown, END_OF_TIME_NS)}) if unknown else None
-        )
+        recently = scenario.now - MAX_EDIT_DELAY_NS
+        unknown = [name for name in scenario.limits if name not in groups or groups[name].since > recently]
+        return changed(scenario, limits={**scenario.limits, **dict.fromkeys(unknown, MAX_INT64)}) if unknown else None
 
     # ---- how a run leaves the queue
 
@@ -250,18 +224,14 @@ class OutcomeCheck:
             else:
                 runs = self._competing_runs(run, job)
             scenario = self._with_runs(ReplayScenario(job, now), [*runs, queued_placeholder(first)])
-            for each, gap in (
-                (scenario, RecordingGap.TIMING if index else None),
-                (self._with_more_slots(scenario), RecordingGap.GROUP),
-            ):
+            definition_gap = RecordingGap.TIMING if index else None
+            for each, gap in ((scenario, definition_gap), (self._with_more_slots(scenario), RecordingGap.GROUP)):
                 if each is not None:
                     replayed.append(describe_outcome(each.serve_queue(first.group)))
                     if replayed[-1] == describe_outcome(first):
                         self._findings.add_agreement(DecisionTopic.QUEUE, record.name, gap)
                         return
-        self._findings.add_deviation(
-            Deviation(first.fire, record.name, DecisionTopic.QUEUE, describe_outcome(first), replayed[0])
-        )
+        self._findings.add_deviation(first.fire, record.name, DecisionTopic.QUEUE, describe_outcome(first), replayed[0])
 
     def _competing_runs(self, run: RecordedRun, job: Job) -> list[Execution]:
         """Return the runs that were surely there when a queued run started. Queued runs of other jobs only count if
@@ -277,9 +247,8 @@ class OutcomeCheck:
             or jobs[other.job].is_catching_up(now)
         }
         seen = self._concurrent.placeholders_beside(run, job, now, OverlapEstimate.LEAST)
-        return [
-            each for each in seen if not each.is_waiting or each.job == job.name or each.job not in otherwise_blocked
-        ]
+        otherwise_blocked.discard(job.name)
+        return [each for each in seen if not each.is_waiting or each.job not in otherwise_blocked]
 
 
 def _may_have_lacked_nodes(run: RecordedRun, job: Job, present: Sequence[RecordedRun]) -> bool:
@@ -290,9 +259,7 @@ def _may_have_lacked_nodes(run: RecordedRun, job: Job, present: Sequence[Recorde
         return run.lacked_nodes
     if not first.attempt and not first.is_waiting:
         return True
-    queue = [
-        other for other in present if other.first.job == job.name and other.decided < run.decided <= other.left_queue
-    ]
+    queue = [each for each in present if each.first.job == job.name and each.decided < run.decided <= each.left_queue]
     if len(queue) >= job.queue_limit or any(other.lacked_nodes for other in queue):
         return True
     return job.concurrency in _NO_QUEUE_POLICIES and Reason.OVERLAP in (first.waited_for, first.reason)

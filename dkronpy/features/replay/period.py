@@ -13,17 +13,17 @@ from dkronpy.core.schedule.zones import override_default_zone
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.clocks import discard_clock_deviations, discard_zone_deviations
 from dkronpy.features.replay.consequences import check_dependent, check_retries
-from dkronpy.features.replay.findings import DecisionTopic, Deviation, RecordingGap, ReplayFindings
+from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.outcomes import OUTCOME_NO_FIRE, OutcomeCheck
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob
 from dkronpy.features.replay.scenarios import replay_fires
 
 
 def replay(
-    recording: ClusterRecording, names: Collection[str], start: TimeNs, end: TimeNs, timezone: str
+    recording: ClusterRecording, names: Collection[str], start: TimeNs, end: TimeNs, zone_name: str
 ) -> ReplayFindings:
-    """Replay the decisions about the named jobs in [start, end]. A `timezone` overrides the recorded one."""
-    zone = ClusterZone.from_name(timezone) or recording.zone
+    """Replay the decisions about the named jobs in [start, end]. A `zone_name` overrides the recorded one."""
+    zone = ClusterZone.from_name(zone_name) or recording.zone
     with override_default_zone(zone):
         findings = _check(recording, names, start, end)
         if zone is None:
@@ -37,12 +37,8 @@ def _check(recording: ClusterRecording, names: Collection[str], start: TimeNs, e
     for name in recording.unreadable:
         findings.add_unchecked(RecordingGap.UNREADABLE, name, 0)
     records = [recording.jobs[name] for name in names]
-    runs = [
-        run
-        for record in records
-        for run in record.runs
-        if start <= run.first.fire <= end or start <= run.first.group <= end
-    ]
+    all_runs = (run for record in records for run in record.runs)
+    runs = [run for run in all_runs if start <= run.first.fire <= end or start <= run.first.group <= end]
     OutcomeCheck(recording, findings).check(runs)
     for run in runs:
         check_retries(recording.jobs[run.first.job], run, findings)
@@ -54,7 +50,7 @@ def _check(recording: ClusterRecording, names: Collection[str], start: TimeNs, e
 
 
 def _check_fires(
-    record: RecordedJob, scheduling_since: TimeNs, start: TimeNs, end: TimeNs, findings: ReplayFindings
+    record: RecordedJob, active_since: TimeNs, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
     """Look for fires (scheduled times) that this release computes, but that the recording lacks."""
     name = record.name
@@ -79,19 +75,19 @@ def _check_fires(
             elif not (job.ephemeral and fire >= first_success - MAX_CLOCK_SKEW_NS):
                 yield fire
 
-    low = max(start, record.complete_since, scheduling_since)
+    low = max(start, record.complete_since, active_since)
     high = min(end, record.decided_until)
     if any(unrecorded(start, min(low - 1, high))):
         findings.add_unchecked(RecordingGap.FORGOTTEN, name, 0)
     if any(unrecorded(max(start, high + 1), end)):
         findings.add_unchecked(RecordingGap.UNDECIDED, name, 0)
     for fire in unrecorded(low, high):
-        findings.add_deviation(Deviation(fire, name, DecisionTopic.FIRE, OUTCOME_NO_FIRE, "fires"))
+        findings.add_deviation(fire, name, DecisionTopic.FIRE, OUTCOME_NO_FIRE, "fires")
     for index, each in enumerate(merged):
         if each.last < start or each.group > end:
             continue
         findings.add_unchecked(RecordingGap.MERGED, name, each.count - 1)
         # A merged record may also stand for triggers, and span runs that were pruned.
         if each.group >= record.pruned_before and covered[index] > each.count:
-            words = (f"{count} fires" for count in (each.count, covered[index]))
-            findings.add_deviation(Deviation(each.fire, name, DecisionTopic.FIRE, *words))
+            recorded = f"{each.count} fires"
+            findings.add_deviation(each.fire, name, DecisionTopic.FIRE, recorded, f"{covered[index]} fires")

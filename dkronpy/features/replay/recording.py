@@ -1,8 +1,7 @@
 """Holds the input of `dkron replay`: a cluster's job definitions and executions, from which past states are rebuilt.
 
 A fire is a time at which a job is due. The leader "decides" it by starting, queueing or skipping a run. The executions
-of a run share a `group` number, which is about the time of its fire or trigger. Attempt 0 means that none has
-started."""
+of a run share a `group` number, which is about the time of its fire or trigger. An unstarted run has attempt 0."""
 
 from __future__ import annotations
 
@@ -58,9 +57,8 @@ class RecordedRun:
         self.executions = sorted(executions, key=lambda execution: execution.attempt)
         self.first = first = self.executions[0]
         self.decided = first.decided
-        self.ended = max(
-            min(end_time(each) or END_OF_TIME_NS, when_lost(each) or END_OF_TIME_NS) for each in self.executions
-        )
+        ends = (min(end_time(each) or END_OF_TIME_NS, when_lost(each) or END_OF_TIME_NS) for each in self.executions)
+        self.ended = max(ends)
         self.left_queue = (first.not_before or first.decided) if first.attempt else self.ended
         self.surely_started = self.left_queue
         """Later than `left_queue` if the run started late without a recorded wait. Release 0.1.0 records none."""
@@ -119,9 +117,8 @@ class RecordedJob:
         index = self._definition_index(at)
         oldest = self._definition_index(at - MAX_EDIT_DELAY_NS)
         # A cutover from another scheduler writes backdated revisions, which have a long catch-up window.
-        while (
-            0 < oldest < len(self.definitions) - 1 and self.definitions[oldest].catchup.window >= MIN_CATCHUP_WINDOW_NS
-        ):
+        newest = len(self.definitions) - 1
+        while 0 < oldest < newest and self.definitions[oldest].catchup.window >= MIN_CATCHUP_WINDOW_NS:
             oldest -= 1
         earlier = self.definitions[oldest:index]
         later = self.definitions[index + 1 : self._definition_index(until) + 1]
@@ -139,11 +136,10 @@ class RecordedJob:
     def pruned_before(self) -> TimeNs:
         """The time before which the history may lack executions that ran. It deletes the oldest first, but
         successes and failures each by their own limits. The counters show whether any are gone."""
-        counters = self.counters
         horizon = 0
         for states, count, last in (
-            ((State.SUCCESS,), counters.success_count, counters.last_success),
-            (FAILED_STATES, counters.error_count, counters.last_error),
+            ((State.SUCCESS,), self.counters.success_count, self.counters.last_success),
+            (FAILED_STATES, self.counters.error_count, self.counters.last_error),
         ):
             kept = self._end_times(states)
             if len(kept) < count:
@@ -205,12 +201,11 @@ class ClusterRecording:
     @cached_property
     def exclusions(self) -> Exclusions:
         """The calendars, with the first known revision of each extended into the past."""
-        return Exclusions(
-            {
-                name: CalendarRecord((msgspec.structs.replace(record.revisions[0], since=0), *record.revisions[1:]))
-                for name, record in self.calendars.items()
-            }
-        )
+        extended: dict[str, CalendarRecord] = {}
+        for name, record in self.calendars.items():
+            first, *later = record.revisions
+            extended[name] = CalendarRecord((msgspec.structs.replace(first, since=0), *later))
+        return Exclusions(extended)
 
     def is_calendar_uncertain(self, calendar: str, at: TimeNs) -> bool:
         """Whether the leader may have known another revision of a calendar at this time."""

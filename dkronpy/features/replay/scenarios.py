@@ -48,13 +48,13 @@ class ReplayScenario:
 
     def decide(self, recorded: Execution) -> Execution | None:
         """Decide a recorded fire or trigger again. Return the first execution; None if the job has no such fire."""
-        name = self.job.name
         scheduled = recorded.trigger is Trigger.SCHEDULE
         scheduler = self._build_state(recorded.fire if scheduled else None)
         scheduler.queue.changed = False  # keeps the planner from starting the queued runs
         if not scheduled:
             asked = 0 if recorded.origin is None else recorded.origin.asked
-            scheduler.add_trigger(name, recorded.group, TriggerRecord(recorded.fire, recorded.trigger, asked=asked))
+            trigger = TriggerRecord(recorded.fire, recorded.trigger, asked=asked)
+            scheduler.add_trigger(self.job.name, recorded.group, trigger)
         step = plan(scheduler, max(self.now, recorded.fire) if scheduled else self.now, _SINGLE_DECISION_RECORDS)
         if step is None:
             return None
@@ -81,8 +81,7 @@ class ReplayScenario:
         """End these runs of the job's parents one after the other. Yield the job's runs that they start."""
         scheduler = self._build_state(None)
         for executions in runs:
-            parent = Job(executions[0].job)
-            scheduler.adopt(parent)
+            scheduler.adopt(Job(executions[0].job))
             for step in _finish_run(scheduler, executions, max(execution.finished or 0 for execution in executions)):
                 yield from (run for run in step.decided if run.job == self.job.name)
             for job, group in list(scheduler.runs):
@@ -101,9 +100,8 @@ class ReplayScenario:
             if fire is None or name != self.job.name:
                 scheduler.timeline.remove(name)
         scheduler.exclusions = self.exclusions
-        scheduler.members = [
-            Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: ",".join(job.executor for job in jobs.values())})
-        ]
+        executors = ",".join(job.executor for job in jobs.values())
+        scheduler.members = [Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: executors})]
         scheduler.spools = {SCENARIO_NODE: SCENARIO_NODE}
         scheduler.update_candidates()
         return scheduler
@@ -113,23 +111,20 @@ def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now:
     """Add a run to the scheduler state, and let its last execution end as recorded. Return the steps that follow."""
     *earlier, last = sorted(executions, key=lambda execution: (execution.attempt, execution.finished or 0))
     scheduler.add_run(Run([*earlier, replace(last, state=State.RUNNING, spool=SCENARIO_NODE)]))
-    scheduler.inbox.ended.append(
-        ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
-    )
+    result = ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
+    scheduler.inbox.ended.append(result)
     step = plan(scheduler, now, _MAX_STEP_RECORDS)
     return [] if step is None else [step]
 
 
 def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iterator[TimeNs]:
     """Yield the fires in [start, end] of a job with these definitions, oldest first."""
-    name = definitions[0].name
     adopted = [job for job in definitions if job.since < start][-1:]
     jobs = {job.name: job for job in adopted}
     states = {job.name: JobState(adopted=job.since) for job in adopted}
     paused = Pause(1, restored=True)  # a paused cluster decides every fire at once, without nodes
-    scheduler = SchedulerState(
-        SchedulerSnapshot(jobs, states, (), {}, {}, {}, Cursor(start), paused), epoch=1, rng=_SEEDED_RANDOM, now=start
-    )
+    snapshot = SchedulerSnapshot(jobs, states, (), {}, {}, {}, Cursor(start), paused)
+    scheduler = SchedulerState(snapshot, epoch=1, rng=_SEEDED_RANDOM, now=start)
 
     def plan_until(now: TimeNs) -> Iterator[TimeNs]:
         while (step := plan(scheduler, now, _MAX_STEP_RECORDS)) is not None:
@@ -139,6 +134,6 @@ def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iter
     for job in definitions:
         if start <= job.since <= end:
             yield from plan_until(job.since)
-            scheduler.inbox.edits.append((name, Edit(job.since, job=job)))
+            scheduler.inbox.edits.append((job.name, Edit(job.since, job=job)))
             yield from plan_until(job.since)
     yield from plan_until(end)

@@ -19,16 +19,7 @@ from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
 from dkronpy.core.values.units import TimeNs
-from dkronpy.features.replay.recording import (
-    END_OF_TIME_NS,
-    LOOKBACK_NS,
-    RETENTION_CATEGORIES,
-    ClusterRecording,
-    RecordedJob,
-    collect_pauses,
-    definitions_since_creation,
-    scheduling_since,
-)
+from dkronpy.features.replay import recording
 
 _EXECUTIONS_PER_PAGE: Final = 1000
 _NO_OUTPUT_QUERY: Final = {"output_size_limit": "0"}
@@ -40,49 +31,46 @@ _Json = Mapping[str, Any]
 
 def read_recording_from_api(
     client: Client, names: Collection[str], start: TimeNs, progress: Callable[[int, int], None]
-) -> ClusterRecording:
+) -> recording.ClusterRecording:
     """Read the named jobs (all if there are no names) from `start` on, with their parents and the jobs that share their
     concurrency groups. Calls `progress(jobs read, jobs to read)`. Raises ClientError."""
     # The cluster keeps running, so the order matters. The leader's progress is read first, so that every decided fire
     # has its execution. Definitions, counters and pauses are read after the executions that they explain.
     page = client.executions("", _NO_OUTPUT_QUERY, limit=_EXECUTIONS_PER_PAGE, page=_EXECUTIONS_PER_PAGE)
-    newest = list(map(_parse_execution, page))
-    newest = [each for each in newest if each.epoch and not each.reported]
+    newest = [each for each in map(_parse_execution, page) if each.epoch and not each.reported]
     decided = max((each.fire - 1 for each in newest if each.trigger is Trigger.SCHEDULE), default=0)
     selected = _related_jobs(client.jobs(), names)
     read: dict[str, tuple[list[Execution], list[Job]]] = {}
     unreadable: list[str] = []
     for number, name in enumerate(selected, 1):
         try:
-            read[name] = _read_executions(client, name, start - LOOKBACK_NS), _parse_definitions(client.changes(name))
+            read[name] = (
+                _read_executions(client, name, start - recording.LOOKBACK_NS),
+                _parse_definitions(client.changes(name)),
+            )
         except NotFound:
             continue  # it was deleted meanwhile
         except SpecError:
             unreadable.append(name)
         progress(number, len(selected))
-    jobs: dict[str, RecordedJob] = {}
+    jobs: dict[str, recording.RecordedJob] = {}
     for job in client.jobs():
         executions, definitions = read.get(job["name"], ((), ()))
         if definitions:
             until = _decided_until(decided, definitions, executions)
-            jobs[job["name"]] = RecordedJob(definitions, executions, _parse_counters(job), until)
+            jobs[job["name"]] = recording.RecordedJob(definitions, executions, _parse_counters(job), until)
     pause = client.paused()
+    current_pause = Pause(_parse_time(pause.get("since"))) if pause["paused"] else None
+    groups = [group for group in client.groups() if group["defined"]]
     standby = _if_available(client.standby)
-    return ClusterRecording(
+    return recording.ClusterRecording(
         client.url,
         client.index()["agent"]["version"],
         jobs,
         _read_calendars(client),
-        {
-            group["name"]: ConcurrencyGroup(group["max"], since=_parse_time(group["updated_at"]))
-            for group in client.groups()
-            if group["defined"]
-        },
-        collect_pauses(
-            _read_audit_events(client, ObjectKind.SCHEDULING),
-            Pause(_parse_time(pause.get("since"))) if pause["paused"] else None,
-        ),
-        0 if standby is None else scheduling_since(_parse_time(standby["since"]), standby=standby["standby"]),
+        {group["name"]: ConcurrencyGroup(group["max"], since=_parse_time(group["updated_at"])) for group in groups},
+        recording.collect_pauses(_read_audit_events(client, ObjectKind.SCHEDULING), current_pause),
+        0 if standby is None else recording.scheduling_since(_parse_time(standby["since"]), standby=standby["standby"]),
         max((each.decided for each in newest), default=0),
         unreadable,
         _read_zone(client),
@@ -105,13 +93,9 @@ def _related_jobs(jobs: Sequence[_Json], names: Collection[str]) -> list[str]:
     named = [job for job in jobs if not names or job["name"] in names]
     groups = {group for job in named for group in job["concurrency_groups"] or ()}
     selected = {job["name"] for job in named}
-    return [
-        job["name"]
-        for job in jobs
-        if job["name"] in selected
-        or not selected.isdisjoint(job["dependent_jobs"] or ())
-        or not groups.isdisjoint(job["concurrency_groups"] or ())
-    ]
+    selected |= {job["name"] for job in jobs if selected.intersection(job["dependent_jobs"] or ())}
+    selected |= {job["name"] for job in jobs if groups.intersection(job["concurrency_groups"] or ())}
+    return [job["name"] for job in jobs if job["name"] in selected]
 
 
 def _if_available(request: Callable[[], _T]) -> _T | None:
@@ -129,7 +113,7 @@ def _if_available(request: Callable[[], _T]) -> _T | None:
 
 def _parse_definitions(changes: Sequence[_Json]) -> list[Job]:
     """Return the definitions that a job's changes (newest first) have made. Raises SpecError."""
-    definitions = definitions_since_creation([_parse_definition(change) for change in reversed(changes)])
+    definitions = recording.definitions_since_creation([_parse_definition(change) for change in reversed(changes)])
     return [replace(job, created=definitions[0].since) for job in definitions]
 
 
@@ -148,7 +132,7 @@ def _decided_until(cursor: TimeNs, definitions: Sequence[Job], executions: Seque
     if earlier and replace(earlier[-1], since=newest.since) == newest:
         edits.append(newest.since)
     fires = (each.fire for each in executions if each.trigger is Trigger.SCHEDULE and each.epoch)
-    return min(cursor, max(min(edits, default=END_OF_TIME_NS) - 1, max(fires, default=0)))
+    return min(cursor, max(min(edits, default=recording.END_OF_TIME_NS) - 1, max(fires, default=0)))
 
 
 def _parse_counters(job: _Json) -> JobState:
@@ -164,7 +148,7 @@ def _read_executions(client: Client, job: str, since: TimeNs) -> list[Execution]
     """Return a job's executions from a time on, and the newest earlier one of each retention category."""
     query = {**_NO_OUTPUT_QUERY, "since": format_rfc3339(max(since, 1))}
     documents = list(client.executions(job, query, page=_EXECUTIONS_PER_PAGE))
-    for states in RETENTION_CATEGORIES if since > 0 else ():
+    for states in recording.RETENTION_CATEGORIES if since > 0 else ():
         query = {**_NO_OUTPUT_QUERY, "until": format_rfc3339(since - 1), "status": ",".join(states)}
         documents += client.executions(job, query, limit=1)
     return list({execution.key: execution for execution in map(_parse_execution, documents)}.values())
@@ -211,18 +195,15 @@ def _read_calendars(client: Client) -> dict[str, CalendarRecord]:
             calendar = replace(parse_document(Calendar, document), holiday_days=tuple(document["holiday_days"]))
         except SpecError:
             continue  # the fires that it has excluded are then reported as not checked
-        revision = CalendarRevision(changed.get(document["name"], END_OF_TIME_NS), "", calendar)
+        revision = CalendarRevision(changed.get(document["name"], recording.END_OF_TIME_NS), "", calendar)
         records[document["name"]] = CalendarRecord((revision,))
     return records
 
 
 def _read_audit_events(client: Client, kind: ObjectKind) -> Iterable[AuditEvent]:
-    documents = _if_available(lambda: list(client.activity({"kind": kind}))) or []
-    return [
-        AuditEvent(_parse_time(event["at"]), event["by"], event["action"], kind, event["name"])
-        for event in documents
-        if event["allowed"]
-    ]
+    for event in _if_available(lambda: list(client.activity({"kind": kind}))) or ():
+        if event["allowed"]:
+            yield AuditEvent(_parse_time(event["at"]), event["by"], event["action"], kind, event["name"])
 
 
 def _parse_time(text: str | None) -> TimeNs:

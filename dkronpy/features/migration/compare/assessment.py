@@ -28,6 +28,7 @@ from dkronpy.features.migration.model.comparison import (
 )
 from dkronpy.features.migration.model.migration import Migration
 
+_Machines = dict[str, MachineComparison]
 DEFAULT_AGREEMENT_NS: Final = 7 * 24 * HOUR
 """For how long the sides must agree, unless the user says otherwise."""
 
@@ -60,7 +61,7 @@ class Assessment:
     agreed_for: DurationNs = 0
     counts: ComparisonCounts = field(default_factory=ComparisonCounts)
     notes: Sequence[str] = ()
-    machines: dict[str, MachineComparison] = field(default_factory=dict)
+    machines: _Machines = field(default_factory=dict)
     """The machines that the assessment is based on."""
     mismatches: Sequence[Mismatch] = ()
     """The newest differences on these machines, oldest first."""
@@ -110,13 +111,13 @@ def assess(
         notes.append("It is no shadow and was never taken, so it runs on both sides.")
     if stand_ins:
         notes.append(f"The records of {', '.join(stand_ins)} stand for a node with another name.")
-
     mismatch = None
     if differed > edited and not (agreed >= agreed_for and fired) and mismatches:
         mismatch = _pick_main_mismatch(mismatches, edited)
-    problem = _find_problem(job, migration, record, current, now, stand_ins=len(stand_ins))
-    if mismatch is None and not problem:
-        mismatch = _compare_machines(job, migration, record, current, len(stand_ins))
+
+    problem = _find_problem(job, migration, record, len(stand_ins), current, now)
+    if mismatch is None and not problem and not _is_cut_over(job, migration):
+        mismatch = _compare_machines(current, _unobserved_nodes(job, migration, record, current), len(stand_ins))
     if mismatch is not None:
         status = ComparisonStatus.DIFFERS
         summary = describe_mismatch(mismatch)
@@ -147,9 +148,8 @@ def agreed_time(machine: MachineComparison, since: TimeNs) -> DurationNs:
 def sum_counts(machines: Iterable[MachineComparison], cut: TimeNs) -> ComparisonCounts:
     """Return the sum of the machines' counts, including the fires and runs that are still unmatched."""
     machines = list(machines)
-    total = ComparisonCounts(
-        **{name: sum(getattr(each.tally, name) for each in machines) for name in ComparisonCounts.__struct_fields__}
-    )
+    fields = ComparisonCounts.__struct_fields__
+    total = ComparisonCounts(**{name: sum(getattr(each.tally, name) for each in machines) for name in fields})
     for machine in machines:
         for unmatched in machine.lone:
             total.count(classify_unmatched(unmatched, cut).kind)
@@ -168,11 +168,9 @@ def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Misma
     """Return the most informative recent difference: a double run if there is one. An unmatched fire or run comes last,
     because it may yet turn out to be a fire that ran earlier or later."""
     newest = mismatches[-1]
-    recent = [m for m in reversed(mismatches) if m.at > max(edited, newest.at - MAX_ZONE_OFFSET_NS)]
+    recent = [m for m in reversed(mismatches) if m.at > max(edited, newest.at - MAX_ZONE_OFFSET_NS)] or [newest]
     one_sided = (MismatchKind.ONLY_HERE, MismatchKind.ONLY_THERE)
-    return min(
-        recent or [newest], key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in one_sided and not m.detail)
-    )
+    return min(recent, key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in one_sided and not m.detail))
 
 
 # ---- Machines.
@@ -180,7 +178,7 @@ def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Misma
 _NOT_POLLED_MESSAGE: Final = "Nobody has looked at the old scheduler for an hour: check the job's tags, or use --log."
 
 
-def _select_machines(job: Job, record: ComparisonRecord) -> tuple[dict[str, MachineComparison], list[str]]:
+def _select_machines(job: Job, record: ComparisonRecord) -> tuple[_Machines, list[str]]:
     """Return the machines to assess, and the stand-ins: machines from log files whose names match no node. Stand-ins
     replace the nodes on which the old job was never found."""
     machines = record.lanes
@@ -193,15 +191,13 @@ def _select_machines(job: Job, record: ComparisonRecord) -> tuple[dict[str, Mach
     return machines, sorted(stand_ins)
 
 
-def _drop_stale_machines(machines: dict[str, MachineComparison]) -> dict[str, MachineComparison]:
+def _drop_stale_machines(machines: _Machines) -> _Machines:
     """Return the machines without the nodes that are no longer polled."""
     newest = max((machine.looked for machine in machines.values() if not machine.copied), default=0)
     return {node: machine for node, machine in machines.items() if machine.copied or machine.looked > newest - HOUR}
 
 
-def _unobserved_nodes(
-    job: Job, migration: Migration, record: ComparisonRecord, machines: dict[str, MachineComparison]
-) -> list[str]:
+def _unobserved_nodes(job: Job, migration: Migration, record: ComparisonRecord, machines: _Machines) -> list[str]:
     """Return the job's target nodes whose machines have not been observed."""
     if picks_random_nodes(job) or not migration.counterpart.is_per_machine or "" in machines:
         return []
@@ -209,13 +205,7 @@ def _unobserved_nodes(
 
 
 def _find_problem(
-    job: Job,
-    migration: Migration,
-    record: ComparisonRecord,
-    machines: dict[str, MachineComparison],
-    now: TimeNs,
-    *,
-    stand_ins: int,
+    job: Job, migration: Migration, record: ComparisonRecord, stand_ins: int, machines: _Machines, now: TimeNs
 ) -> str:
     """Return why the old schedulers can't all be watched, or ""."""
     if failing := sorted(node for node, machine in machines.items() if machine.problem):
@@ -233,16 +223,11 @@ def _find_problem(
     return ""
 
 
-def _compare_machines(
-    job: Job, migration: Migration, record: ComparisonRecord, machines: dict[str, MachineComparison], stand_ins: int
-) -> Mismatch | None:
+def _compare_machines(machines: _Machines, unobserved: Sequence[str], stand_ins: int) -> Mismatch | None:
     """Return a mismatch if the old scheduler has the job on other machines than this cluster's target nodes."""
-    if _is_cut_over(job, migration):
-        return None
     at = max(machine.until for machine in machines.values())
     if all(machine.absent for machine in machines.values()):
         return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.GONE)
-    unobserved = _unobserved_nodes(job, migration, record, machines)
     if len(unobserved) > stand_ins:
         return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, detail=", ".join(unobserved[:3]))
     if len(unobserved) < stand_ins:

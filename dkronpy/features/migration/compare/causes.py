@@ -1,7 +1,6 @@
 """Finds the likely cause when a migrated job runs at different times in this cluster and in its old scheduler.
 
-A "fire" is a time at which the job is due in this cluster ("here"); a "run" is a start by the old scheduler
-("there")."""
+A "fire" is a time at which the job is due in this cluster ("here"). A "run" is a start by the old side ("there")."""
 
 from __future__ import annotations
 
@@ -52,7 +51,7 @@ class CauseFinder:
         if zone_offset and not due and not self._fires_here(at - zone_offset):
             return self._zone_mismatch(at, MismatchKind.ONLY_HERE, zone_offset)
         if self.rules.interval:
-            cause = MismatchCause.INTERVAL if self._has_other_interval else MismatchCause.DOWN_THERE
+            cause = MismatchCause.INTERVAL if old != self.rules.schedule else MismatchCause.DOWN_THERE
         elif self._clock_changes(at):
             cause = MismatchCause.CLOCK_CHANGE
         elif self._is_ambiguous_day(at, due=due):
@@ -74,7 +73,7 @@ class CauseFinder:
         elif self.rules.migration.cut and not job.shadow and job.handover is None:
             cause = MismatchCause.STILL_ACTIVE
         elif self.rules.interval:
-            cause = MismatchCause.INTERVAL if self._has_other_interval else MismatchCause.UNKNOWN
+            cause = MismatchCause.INTERVAL if self._old_schedule != self.rules.schedule else MismatchCause.UNKNOWN
         elif zone_offset and self._fires_here(at - zone_offset + self.rules.shift):
             return self._zone_mismatch(at, MismatchKind.ONLY_THERE, zone_offset)
         elif self._clock_changes(at):
@@ -101,12 +100,15 @@ class CauseFinder:
         causes = {fire.cause, run.cause}
         if rules.interval or MismatchCause.DISABLED_HERE in causes or MismatchCause.STILL_ACTIVE in causes:
             return None
-        if abs(offset) > MAX_ZONE_OFFSET_NS // 2 or any(rules.fire_times(*_nearer_span(fire.at, run.at))):
+        distance = abs(offset)
+        # The run doesn't belong to this fire if another fire is nearer to it.
+        if distance > MAX_ZONE_OFFSET_NS // 2 or any(rules.fire_times(run.at - distance, run.at + distance - 1)):
             return None
         # The old scheduler's usual delay is not part of the offset.
         if self._is_cron and not rules.shift:
             offset = offset // MINUTE * MINUTE
         hours = (offset + rules.shift + SECOND) // HOUR * HOUR
+        is_within_spread = 0 < offset + rules.shift <= rules.job.spread + rules.max_start_delay
         if causes == {MismatchCause.CLOCK_CHANGE}:
             cause = MismatchCause.CLOCK_CHANGE
         elif rules.shift and self._is_near(offset, -rules.shift):
@@ -115,9 +117,7 @@ class CauseFinder:
             return self._zone_mismatch(fire.at, kind, hours)
         elif self._schedule_explains(fire.at, run.at) or abs(offset - self.machine.offset) <= 2 * SECOND:
             cause = MismatchCause.SCHEDULE
-        elif 0 < offset + rules.shift <= rules.job.spread + rules.max_start_delay or (
-            offset > 0 and self.machine.offset > 0
-        ):
+        elif is_within_spread or (offset > 0 and self.machine.offset > 0):
             cause = MismatchCause.RANDOM_DELAY
         else:
             cause = MismatchCause.UNKNOWN
@@ -173,18 +173,10 @@ class CauseFinder:
         except ScheduleError:
             return None
 
-    @property
-    def _has_other_interval(self) -> bool:
-        """Whether the old schedule may have another interval than the job."""
-        return self._old_schedule != self.rules.schedule
-
     def _is_near(self, offset: DurationNs, expected: DurationNs) -> bool:
         """Whether an offset equals the expected one, allowing for the old scheduler's start delay."""
-        return (
-            -SECOND
-            <= offset - expected
-            <= self.rules.max_start_delay + (self.rules.job.spread if self.rules.has_random_delay else 0)
-        )
+        random_delay = self.rules.job.spread if self.rules.has_random_delay else 0
+        return -SECOND <= offset - expected <= self.rules.max_start_delay + random_delay
 
     def _old_fires(self, at: TimeNs) -> bool:
         """Whether a run that starts at this time can be a fire of the old schedule."""
@@ -227,9 +219,3 @@ class CauseFinder:
             return self._is_due(self._parse_old_schedule(" ".join([*time, day, month, weekday])), at)
 
         return fires("*", "*") and not (due and fires(day, "*") and fires("*", weekday))
-
-
-def _nearer_span(fire: TimeNs, run: TimeNs) -> tuple[TimeNs, TimeNs]:
-    """Return the span (after, until] of the times that are nearer to a run than this fire is."""
-    distance = abs(run - fire)
-    return run - distance, run + distance - 1

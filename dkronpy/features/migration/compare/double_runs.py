@@ -19,17 +19,12 @@ def runs_twice(job: Job, migration: Migration, record: ComparisonRecord, now: Ti
     if not migration.cut or job.shadow or not job.is_scheduled:
         return False
     mismatches = [*record.mismatches, *(unmatched for machine in record.lanes.values() for unmatched in machine.lone)]
-    runs: dict[str, list[int]] = {}
-    for mismatch in mismatches:
-        if mismatch.cause is MismatchCause.STILL_ACTIVE and mismatch.at > migration.cut:
-            runs.setdefault(mismatch.node, []).append(mismatch.at)
-    return any(
-        node in runs
-        and not machine.absent
-        and machine.until > now - HOUR
-        and not _has_stopped(machine, sorted(runs[node]))
-        for node, machine in record.lanes.items()
-    )
+    doubles = [each for each in mismatches if each.cause is MismatchCause.STILL_ACTIVE and each.at > migration.cut]
+    for node, machine in record.lanes.items():
+        runs = sorted(each.at for each in doubles if each.node == node)
+        if runs and not machine.absent and machine.until > now - HOUR and not _has_stopped(machine, runs):
+            return True
+    return False
 
 
 def _has_stopped(machine: MachineComparison, runs: list[TimeNs]) -> bool:

@@ -37,11 +37,7 @@ MAX_RUNS_IN_FLIGHT: Final = 10
 RUNS_COMPARED_AFTER_CUTOVER: Final = 3
 _ROUNDING_ERROR_NS: Final = MILLISECOND
 _QUEUE_POLICIES: Final = frozenset({Concurrency.QUEUE, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST})
-_NO_OVERLAP_POLICIES: Final = _QUEUE_POLICIES | {Concurrency.FORBID}
-"""The policies under which a fire doesn't start on time while an earlier run is in flight."""
-_FAILURE_REASONS: Final = frozenset(
-    {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED}
-)
+_FAILURE_REASONS: Final = (Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED)
 """The reasons for which a fire that should have run did not."""
 
 
@@ -57,6 +53,7 @@ class FireMatcher:
         self._machine = machine
         self._node = node
         self._causes = CauseFinder(rules, machine, node)
+        self._forbids_overlap = rules.job.concurrency in (Concurrency.FORBID, *_QUEUE_POLICIES)
         self.mismatches: list[Mismatch] = []
 
     def restart_at(self, start: TimeNs) -> None:
@@ -76,12 +73,10 @@ class FireMatcher:
         """Process the new fires and runs up to `until`. Older runs are only used to learn when they ended."""
         machine = self._machine
         self._update_run_ends(runs)
-        # The second item sorts a fire before a run with the same time.
-        events: list[tuple[int, int, OwnFire | OldRun]] = [
-            *((fire.at, 0, fire) for fire in fires if machine.until < fire.at <= until),
-            *((run.started, 1, run) for run in runs if machine.until < run.started <= until),
-        ]
-        for at, _, event in sorted(events, key=lambda event: event[:2]):
+        own_fires = [(fire.at, fire) for fire in fires if machine.until < fire.at <= until]
+        old_runs = [(run.started, run) for run in runs if machine.until < run.started <= until]
+        # The sort is stable, so a fire stays before a run with the same time.
+        for at, event in sorted([*own_fires, *old_runs], key=lambda event: event[0]):
             self._expire(at - 1)
             if isinstance(event, OwnFire):
                 self._add_fire(event)
@@ -91,9 +86,8 @@ class FireMatcher:
         machine.until = until
 
     def add_mismatch(self, mismatch: Mismatch) -> None:
-        machine = self._machine
-        machine.tally.count(mismatch.kind)
-        machine.differed = max(machine.differed, mismatch.at)
+        self._machine.tally.count(mismatch.kind)
+        self._machine.differed = max(self._machine.differed, mismatch.at)
         self.mismatches.append(mismatch)
 
     # ---- Fires and runs arrive.
@@ -122,23 +116,19 @@ class FireMatcher:
 
     def _role(self, own_fire: OwnFire) -> tuple[FireRole, str]:
         """Return the role of a fire on this machine, and for `IDLE` the reason why it did not run."""
-        rules = self._rules
-        machine = self._machine
         if not own_fire.recorded:
             return FireRole.UNRECORDED, ""
-        if rules.job.handover is not None and self._node in rules.job.handover.elsewhere:
+        if self._rules.job.handover is not None and self._node in self._rules.job.handover.elsewhere:
             return FireRole.SHADOW, ""
         if own_fire.reason:
             return FireRole.IDLE, own_fire.reason
         # An uploaded log may use a host name that differs from the name of the node on that machine.
-        by_name = (
-            self._node and own_fire.nodes and not rules.picks_random_nodes and (machine.named or not machine.copied)
-        )
-        if by_name and self._node not in own_fire.nodes:
+        has_node_name = self._node and (self._machine.named or not self._machine.copied)
+        if has_node_name and own_fire.nodes and not self._rules.picks_random_nodes and self._node not in own_fire.nodes:
             return FireRole.IDLE, Reason.NO_TARGET
-        if not own_fire.shadow and rules.migration.cut:
+        if not own_fire.shadow and self._rules.migration.cut:
             return FireRole.TAKEN, ""
-        if rules.picks_random_nodes and machine.absent and not machine.present:
+        if self._rules.picks_random_nodes and self._machine.absent and not self._machine.present:
             return FireRole.IDLE, ""
         return FireRole.SHADOW if own_fire.shadow else FireRole.BESIDE, ""
 
@@ -174,7 +164,6 @@ class FireMatcher:
 
     def _count_match(self, fire: OpenFire, run: OldStart) -> None:
         """Count a fire that the old scheduler has run."""
-        rules = self._rules
         machine = self._machine
         if fire.role is FireRole.UNRECORDED:
             return
@@ -183,19 +172,19 @@ class FireMatcher:
         elif fire.role is FireRole.IDLE:
             cause = CAUSE_BY_REASON.get(fire.reason, MismatchCause.UNKNOWN)
             self._report(fire.at, MismatchKind.ONLY_THERE, cause, self._node or run.node)
-        elif fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES and self._overlaps(run):
+        elif fire.role is FireRole.SHADOW and self._forbids_overlap and self._has_run_in_flight(run.started):
             self._report(fire.at, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
         else:
             delay = run.started - fire.at
             machine.tally.both += 1
-            if 0 < rules.migration.cut < fire.at:
+            if 0 < self._rules.migration.cut < fire.at:
                 machine.tally.once += 1
             machine.matched = max(machine.matched, fire.at)
             least, most = machine.delays or (delay, delay)
             machine.delays = min(least, delay), max(most, delay)
-            if rules.interval and delay > SECOND:
+            if self._rules.interval and delay > SECOND:
                 add_remark(machine, ComparisonRemark.INTERVAL)
-            elif rules.has_random_delay:
+            elif self._rules.has_random_delay:
                 add_remark(machine, ComparisonRemark.RANDOM_DELAY)
 
     # ---- Fires and runs that have waited too long for a match.
@@ -203,10 +192,9 @@ class FireMatcher:
     def _expire(self, time: TimeNs) -> None:
         """Close the fires and runs whose deadline for a match has passed at `time`, earliest deadline first."""
         machine = self._machine
-        rules = self._rules
         while machine.fires or machine.runs:
-            fire_due = machine.fires[0].at + rules.max_late if machine.fires else time + 1
-            run_due = machine.runs[0].started + rules.max_early if machine.runs else time + 1
+            fire_due = machine.fires[0].at + self._rules.max_late if machine.fires else time + 1
+            run_due = machine.runs[0].started + self._rules.max_early if machine.runs else time + 1
             if min(fire_due, run_due) > time:
                 break
             if fire_due <= run_due:
@@ -238,7 +226,7 @@ class FireMatcher:
         elif machine.absent:
             cause = MismatchCause.GONE if machine.present else MismatchCause.NODE_MISSING_THERE
             self._count_unmatched(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
-        elif fire.overlapped and fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES:
+        elif fire.overlapped and fire.role is FireRole.SHADOW and self._forbids_overlap:
             add_remark(machine, ComparisonRemark.OVERLAP)
         elif fire.overlapped:
             self._report(fire.at, MismatchKind.ONLY_HERE, MismatchCause.OVERLAP)
@@ -278,15 +266,12 @@ class FireMatcher:
 
     def _is_partner_unrecorded(self, unmatched: Mismatch) -> bool:
         """Whether the partner of an unmatched fire or run would lie just before the records begin."""
-        machine = self._machine
-        offset = machine.offset if unmatched.kind is MismatchKind.ONLY_HERE else -machine.offset
-        other = unmatched.at + offset
-        return other <= machine.start <= unmatched.at
+        offset = self._machine.offset if unmatched.kind is MismatchKind.ONLY_HERE else -self._machine.offset
+        return unmatched.at + offset <= self._machine.start <= unmatched.at
 
     def _expire_unmatched(self, time: TimeNs) -> None:
-        machine = self._machine
-        while machine.lone and machine.lone[0].at + MAX_ZONE_OFFSET_NS + self._rules.max_late < time:
-            self._count_unmatched(machine.lone.pop(0))
+        while self._machine.lone and self._machine.lone[0].at + MAX_ZONE_OFFSET_NS + self._rules.max_late < time:
+            self._count_unmatched(self._machine.lone.pop(0))
 
     def _count_unmatched(self, unmatched: Mismatch) -> None:
         self.add_mismatch(classify_unmatched(unmatched, self._rules.migration.cut))
@@ -299,31 +284,24 @@ class FireMatcher:
         if all(old_start.finished for old_start in machine.flights):
             return
         known = {(run.started, "" if self._node else run.node): run for run in runs}
-
-        def with_end(old_start: OldStart) -> OldStart:
-            run = known.get((old_start.started, old_start.node))
-            if old_start.finished or (run is not None and run.running):
-                return old_start
-            return OldStart(old_start.started, old_start.node, (run and run.finished) or machine.until)
-
-        machine.flights = [with_end(old_start) for old_start in machine.flights]
+        for index, flight in enumerate(machine.flights):
+            run = known.get((flight.started, flight.node))
+            if not flight.finished and (run is None or not run.running):
+                machine.flights[index] = OldStart(flight.started, flight.node, (run and run.finished) or machine.until)
 
     def _drop_ended_runs(self, time: TimeNs) -> None:
-        machine = self._machine
-        if ended := [run.finished for run in machine.flights if 0 < run.finished <= time]:
-            machine.ended = max(machine.ended, *ended)
-            machine.flights = [run for run in machine.flights if not 0 < run.finished <= time]
+        if ended := [run.finished for run in self._machine.flights if 0 < run.finished <= time]:
+            self._machine.ended = max(self._machine.ended, *ended)
+            self._machine.flights = [run for run in self._machine.flights if not 0 < run.finished <= time]
 
     def _is_busy(self, at: TimeNs) -> bool:
         """Whether a run in flight may keep the old scheduler from starting another. Cron never waits for a run."""
-        machine = self._machine
-        busy = bool(machine.flights) and self._rules.migration.counterpart.scheduler is not OldScheduler.CRON
-        machine.queued = machine.queued or busy
-        return busy and any(old_start.started < at for old_start in machine.flights)
+        busy = bool(self._machine.flights) and self._rules.migration.counterpart.scheduler is not OldScheduler.CRON
+        self._machine.queued = self._machine.queued or busy
+        return busy and self._has_run_in_flight(at)
 
-    def _overlaps(self, run: OldStart) -> bool:
-        """Whether an earlier run is in flight when this one starts."""
-        return any(old_start.started < run.started for old_start in self._machine.flights)
+    def _has_run_in_flight(self, at: TimeNs) -> bool:
+        return any(flight.started < at for flight in self._machine.flights)
 
     # ---- Recording mismatches and gaps.
 

@@ -44,7 +44,9 @@ def accept_observation(record: ComparisonRecord, observation: Observation, now: 
         return False
     if 0 < observation.until < machine.until:
         return False
-    machine.problem, machine.absent, machine.copied = "", observation.absent, from_file
+    machine.problem = ""
+    machine.absent = observation.absent
+    machine.copied = from_file
     machine.present = machine.present or not observation.absent
     machine.timezone = observation.timezone[:_MAX_TEXT_CHARS] or machine.timezone
     return True
@@ -73,23 +75,21 @@ def merge_observation(
         record.timing = timing
     last_with_nodes = next((fire for fire in reversed(fires) if fire.nodes and start < fire.at <= until), None)
     if last_with_nodes is not None and last_with_nodes.at > record.nodes_at:
-        record.nodes, record.nodes_at = last_with_nodes.nodes[:MAX_MACHINES], last_with_nodes.at
+        record.nodes = last_with_nodes.nodes[:MAX_MACHINES]
+        record.nodes_at = last_with_nodes.at
     matcher = FireMatcher(rules, machine, observation.node)
     if start > machine.until or not machine.start:
         matcher.restart_at(start)
-    keep_last_results(
-        record, observation.node, [run for run in observation.runs if record.since < run.started <= until]
-    )
+    new_runs = [run for run in observation.runs if record.since < run.started <= until]
+    keep_last_results(record, observation.node, new_runs)
     matcher.advance(fires, observation.runs, until)
     _save_mismatches(record, matcher)
 
 
-def merge_results(
-    record: ComparisonRecord, rules: MatchRules, observation: Observation, own_results: OwnResults
-) -> None:
+def merge_results(record: ComparisonRecord, rules: MatchRules, observation: Observation, results: OwnResults) -> None:
     """Compare the exit codes and outputs that are pending for the observed machine."""
     matcher = FireMatcher(rules, record.lanes[observation.node], observation.node)
-    for mismatch in compare_results(record, observation.node, observation.runs, own_results):
+    for mismatch in compare_results(record, observation.node, observation.runs, results):
         matcher.add_mismatch(mismatch)
     _save_mismatches(record, matcher)
 
@@ -122,9 +122,8 @@ def is_worth_storing(old: ComparisonRecord | None, new: ComparisonRecord) -> boo
     for node, machine in new.lanes.items():
         before = old.lanes[node]
         agreed = before.until - max(before.start, before.differed, old.edited)
-        if machine.looked - before.looked >= MAX_RECORD_LAG_NS or machine.until - before.until > min(
-            MAX_RECORD_LAG_NS, agreed
-        ):
+        progress = machine.until - before.until
+        if machine.looked - before.looked >= MAX_RECORD_LAG_NS or progress > min(MAX_RECORD_LAG_NS, agreed):
             return True
         if msgspec.structs.replace(machine, until=before.until, looked=before.looked) != before:
             return True

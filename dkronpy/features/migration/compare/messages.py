@@ -43,20 +43,21 @@ _CAUSE_MESSAGES: Final = {
 }
 REMARK_MESSAGES: Final = {
     ComparisonRemark.INTERVAL: "The intervals are equal, but count from different starts.",
-    ComparisonRemark.RANDOM_DELAY: "The old scheduler delays each run at random; here the job's spread is always the same.",
+    ComparisonRemark.RANDOM_DELAY: "The old scheduler delays each run at random; "
+    "here the job's spread is always the same.",
     ComparisonRemark.OVERLAP: "Both sides leave out or delay fires while an earlier run is in flight.",
     ComparisonRemark.OUTPUT_TIMES: "The outputs only differ in the times that they contain.",
-    ComparisonRemark.OUTPUT_VARIES: "The output here is not that of the last run there, but it may vary from run to run.",
+    ComparisonRemark.OUTPUT_VARIES: "The output here is not that of the last run there, "
+    "but it may vary from run to run.",
 }
 
 
 def describe_mismatch(mismatch: Mismatch) -> str:
     """Say what differs, why, and what to do."""
-    detail = mismatch.detail
     parts = {
         "offset": format_whole_seconds(abs(mismatch.offset) + SECOND // 2),
-        "detail": detail,
-        "zone": detail or "that of the old scheduler",
-        "nodes": f" ({detail})" if detail else "",
+        "detail": mismatch.detail,
+        "zone": mismatch.detail or "that of the old scheduler",
+        "nodes": f" ({mismatch.detail})" if mismatch.detail else "",
     }
     return f"{_KIND_MESSAGES[mismatch.kind]}: {_CAUSE_MESSAGES[mismatch.cause]}.".format_map(parts)

@@ -95,7 +95,6 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
 
 
 def _comparable_tail(output: str) -> str:
-    """Return the part of an output that is compared."""
     tail = output[-OUTPUT_TAIL_CHARS:]
     # Logs keep neither empty lines nor the space at the ends of lines.
     lines = [line.rstrip() for line in tail.strip().splitlines() if line.strip()]

@@ -5,8 +5,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from functools import cached_property
 from typing import Final
 
 import msgspec
@@ -15,7 +13,6 @@ from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
-from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import IntervalSchedule, ShiftedSchedule
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.migration.model.migration import Migration, OldScheduler
@@ -26,50 +23,29 @@ _DEFAULT_MAX_START_DELAY_NS: Final = 65 * SECOND
 """Systemd's timers are only accurate to a minute, and the remaining schedulers also start their runs slowly."""
 
 
-@dataclass(frozen=True)
 class MatchRules:
     """The tolerances for matching the fires of one revision of a job."""
 
-    job: Job
-    migration: Migration
-
-    @cached_property
-    def schedule(self) -> Schedule | None:
-        return readable_schedule(self.job)
-
-    @cached_property
-    def interval(self) -> DurationNs:
+    def __init__(self, job: Job, migration: Migration) -> None:
+        self.job = job
+        self.migration = migration
+        self.picks_random_nodes = picks_random_nodes(job)
+        self.schedule = readable_schedule(job)
+        unshifted = self.schedule.schedule if isinstance(self.schedule, ShiftedSchedule) else self.schedule
+        self.interval: DurationNs = unshifted.interval if isinstance(unshifted, IntervalSchedule) else 0
         """The job's interval, or 0. Other schedulers count it from their own start."""
-        schedule = self.schedule.schedule if isinstance(self.schedule, ShiftedSchedule) else self.schedule
-        return schedule.interval if isinstance(schedule, IntervalSchedule) else 0
-
-    @cached_property
-    def shift(self) -> DurationNs:
+        self.shift: DurationNs = self.schedule.shift if job.spread and isinstance(self.schedule, ShiftedSchedule) else 0
         """By how much the job's `spread` delays its fires."""
-        return self.schedule.shift if self.job.spread and isinstance(self.schedule, ShiftedSchedule) else 0
-
-    @cached_property
-    def has_random_delay(self) -> bool:
+        self.has_random_delay = job.spread > 0 and migration.counterpart.scheduler is OldScheduler.SYSTEMD
         """Whether the job's `spread` replaces a random delay in the old scheduler."""
-        return self.job.spread > 0 and self.migration.counterpart.scheduler is OldScheduler.SYSTEMD
-
-    @cached_property
-    def max_start_delay(self) -> DurationNs:
-        return _MAX_START_DELAY_NS.get(self.migration.counterpart.scheduler, _DEFAULT_MAX_START_DELAY_NS)
-
-    @cached_property
-    def max_early(self) -> DurationNs:
+        self.max_start_delay = _MAX_START_DELAY_NS.get(migration.counterpart.scheduler, _DEFAULT_MAX_START_DELAY_NS)
+        self.max_early: DurationNs = SECOND
         """How long before a fire its old run may start. Some logs only have whole seconds."""
-        return SECOND + (self.shift if self.has_random_delay else 0)
-
-    @cached_property
-    def max_late(self) -> DurationNs:
+        self.max_late: DurationNs = self.max_start_delay + 2 * self.interval
         """How long after a fire its old run may start. A run near the end of an interval may slip into the next."""
-        return self.max_start_delay + 2 * self.interval + (self.job.spread - self.shift if self.has_random_delay else 0)
-
-    @cached_property
-    def picks_random_nodes(self) -> bool:
-        return picks_random_nodes(self.job)
+        if self.has_random_delay:
+            self.max_early += self.shift
+            self.max_late += job.spread - self.shift
 
     def fire_times(self, after: TimeNs, until: TimeNs) -> Iterator[TimeNs]:
         """Yield the fires of the schedule in (after, until]."""
@@ -100,9 +76,7 @@ class OwnFire(msgspec.Struct, frozen=True, gc=False):
     nodes: tuple[str, ...] = ()
 
 
-def collect_own_fires(
-    rules: MatchRules, executions: Sequence[Execution], after: TimeNs, until: TimeNs
-) -> list[OwnFire]:
+def collect_own_fires(rules: MatchRules, executions: list[Execution], after: TimeNs, until: TimeNs) -> list[OwnFire]:
     """Return the fires in (after, until], oldest first. `executions` must cover that period, including any merged
     record (which stands for several fires that did not run) that begins earlier."""
     scheduled = [execution for execution in executions if execution.trigger is Trigger.SCHEDULE]
@@ -120,10 +94,9 @@ def collect_own_fires(
 def _own_fire(at: TimeNs, run: Sequence[Execution]) -> OwnFire:
     first = run[0]
     if first.reason == Reason.SHADOW:
-        obstacle = first.obstacle
-        if obstacle is None:
+        if first.obstacle is None:
             return OwnFire(at, shadow=True)
-        return OwnFire(at, shadow=True, reason=obstacle.otherwise, nodes=obstacle.nodes)
+        return OwnFire(at, shadow=True, reason=first.obstacle.otherwise, nodes=first.obstacle.nodes)
     if ran := [execution for execution in run if execution.state.may_have_run]:
         return OwnFire(at, nodes=tuple(sorted(execution.node for execution in ran if execution.node)))
     return OwnFire(at, reason=first.reason or Reason.NO_TARGET)

@@ -1,9 +1,7 @@
-"""Carries out cutovers on the leader: `dkron take` moves a job here from its old scheduler, `dkron give-back` returns
-it.
+"""Carries out cutovers: `dkron take` moves a job here from its old scheduler, and `dkron give-back` returns it.
 
-The leader checks that the cutover can work, lets the job's fires wait (`Job.waits`), stops or resumes the old job, and
-flips `Job.shadow`, which is true while the old scheduler runs the job. Each step is stored, so a new leader
-continues."""
+The leader checks that the cutover can work, lets the job's fires wait, stops or resumes the old job, and flips
+`Job.shadow`, which is true while the old scheduler runs the job. Each step is stored, so a new leader continues."""
 
 from __future__ import annotations
 
@@ -47,10 +45,8 @@ class _Batch(NamedTuple):
 
 
 class CutoverCoordinator:
-    """Carries out the cutovers that users have requested."""
-
     def __init__(self, catalog: Catalog, send: SendDriverRequest, members: Callable[[], Sequence[Member]]) -> None:
-        self._migrations = MigrationWriter(catalog.store, catalog.mirror, catalog.now)
+        self._writer = MigrationWriter(catalog.store, catalog.mirror, catalog.now)
         self._mirror = catalog.mirror
         self._now = catalog.now
         self._send = send
@@ -87,7 +83,7 @@ class CutoverCoordinator:
         """Take the steps that need no old scheduler, and return the jobs whose old schedulers must be asked now."""
         for job, _ in list(migrating_jobs(self._mirror)):
             if self._is_on_wrong_side(job) and (job.shadow or not self._may_be_started(job)):
-                await _try_write(self._migrations.follow_parents(job, by=DEPENDENT_JOB_AUTHOR))
+                await _try_write(self._writer.follow_parents(job, by=DEPENDENT_JOB_AUTHOR))
         batches: dict[_Batch, list[MigratingJob]] = {}
         for job, migration in list(self._pending()):
             step = self._prepare_cutover(job, migration) if job.awaits_cutover else self._prepare_check(job, migration)
@@ -108,18 +104,17 @@ class CutoverCoordinator:
         nodes = nodes_to_ask(job, migration.counterpart, members)
         paused = mirror.pause is not None and mirror.pause.value.is_active
         usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
+        in_flight = self._has_run_in_flight(job.name)
         if refused := cutover_rules.find_refusal_reason(job, usable, paused=paused):
-            await _try_write(self._migrations.cancel_cutover(job, refused))
+            await _try_write(self._writer.cancel_cutover(job, refused))
         elif job.disabled and not job.shadow:  # a disabled job stays stopped in the old scheduler
-            await _try_write(self._migrations.finish_cutover(job, {"": self._now()}))
+            await _try_write(self._writer.finish_cutover(job, {"": self._now()}))
         elif not nodes:
             await _try_write(
-                self._migrations.cancel_cutover(job, "no node is on its old scheduler's machine: use --by-hand")
+                self._writer.cancel_cutover(job, "no node is on its old scheduler's machine: use --by-hand")
             )
-        elif wait_reason := cutover_rules.find_postponement_reason(
-            job, self._now(), in_flight=self._has_run_in_flight(job.name)
-        ):
-            await _try_write(self._migrations.record_wait_reason(job, wait_reason))
+        elif wait_reason := cutover_rules.find_postponement_reason(job, self._now(), in_flight=in_flight):
+            await _try_write(self._writer.record_wait_reason(job, wait_reason))
         else:
             operation = DriverOperation.CHECK_STOP if job.shadow else DriverOperation.CHECK_RESUME
             return _Batch(operation, tuple(nodes)), MigratingJob(job, migration.counterpart, self._now())
@@ -132,7 +127,7 @@ class CutoverCoordinator:
         if since is None or self._now() < since + cutover_rules.MAX_CLOCK_SKEW_NS:
             return None
         if self._has_run_in_flight(job.name) and not job.may_overlap:
-            await _try_write(self._migrations.record_wait_reason(job, "its last run here is still in flight"))
+            await _try_write(self._writer.record_wait_reason(job, "its last run here is still in flight"))
             return None
         operation = DriverOperation.STOP if job.shadow else DriverOperation.RESUME
         return _Batch(operation, migration.switch.nodes), MigratingJob(job, migration.counterpart, since)
@@ -181,18 +176,18 @@ class CutoverCoordinator:
         combined = cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)
         if combined.refused:
             log.warning("can't switch the job: %s", combined.refused, extra={"job": job.name})
-            return await _try_write(self._migrations.cancel_cutover(job, combined.refused))
+            return await _try_write(self._writer.cancel_cutover(job, combined.refused))
         if combined.waiting:
-            await _try_write(self._migrations.record_wait_reason(job, combined.waiting))
+            await _try_write(self._writer.record_wait_reason(job, combined.waiting))
             return False
         if not job.awaits_cutover:
-            return await _try_write(self._migrations.begin_cutover(job, list(combined.cutover_times)))
+            return await _try_write(self._writer.begin_cutover(job, list(combined.cutover_times)))
         # This cluster has already decided the fires up to `since`, so the cutover can't lie before that time.
         cutover_times = {node: max(cut, subject.since) for node, cut in combined.cutover_times.items()}
         if max(cutover_times.values()) >= self._now():
-            await _try_write(self._migrations.record_wait_reason(job, "the old scheduler's clock is ahead"))
+            await _try_write(self._writer.record_wait_reason(job, "the old scheduler's clock is ahead"))
             return False
-        return await _try_write(self._migrations.finish_cutover(job, cutover_times))
+        return await _try_write(self._writer.finish_cutover(job, cutover_times))
 
 
 async def _try_write(write: Coroutine[Any, Any, None]) -> bool:

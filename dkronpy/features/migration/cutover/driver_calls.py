@@ -40,16 +40,15 @@ def handle_request(request: DriverRequest) -> DriverResponse:
 
 def _call_driver(scheduler: OldScheduler, request: DriverRequest) -> DriverResponse:
     """Return one driver's response. If the driver fails, only its own jobs are affected."""
-    subjects = request.subjects
     active = request.errand in (DriverOperation.CHECK_RESUME, DriverOperation.RESUME)
     try:
         driver = load_driver(scheduler)
         if request.errand is DriverOperation.OBSERVE:
-            response = DriverResponse(observations=tuple(driver.observe(subjects)))
+            response = DriverResponse(observations=tuple(driver.observe(request.subjects)))
         elif request.errand in (DriverOperation.STOP, DriverOperation.RESUME):
-            response = DriverResponse(switched=tuple(driver.cut_over(subjects, active=active)))
+            response = DriverResponse(switched=tuple(driver.cut_over(request.subjects, active=active)))
         else:
-            response = DriverResponse(switched=tuple(driver.check_cutover(subjects, active=active)))
+            response = DriverResponse(switched=tuple(driver.check_cutover(request.subjects, active=active)))
         msgspec.json.encode(response)  # fails on text that is not Unicode
     except Exception as error:  # noqa: BLE001 -- the agent logs it
         traceback.print_exc()

@@ -8,12 +8,7 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cluster.leader.migration_requests import (
-    NodeRefusedError,
-    NodeTooOldError,
-    NoResponseError,
-    PendingNodeRequests,
-)
+from dkronpy.cluster.leader import migration_requests
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import capable_members, expected_members
@@ -52,7 +47,7 @@ def nodes_to_ask(job: Job, counterpart: Counterpart, members: Sequence[Member]) 
 class DriverClient:
     """Sends requests over the nodes' connections to the leader."""
 
-    def __init__(self, requests: PendingNodeRequests, leader_name: str) -> None:
+    def __init__(self, requests: migration_requests.PendingNodeRequests, leader_name: str) -> None:
         self._requests = requests
         self._leader_name = leader_name
 
@@ -62,9 +57,7 @@ class DriverClient:
         if request.errand is not DriverOperation.OBSERVE:
             return response
         pairs = zip(request.subjects, response.observations, strict=True)
-        return DriverResponse(
-            tuple(_with_node_name(observation, subject, request.node) for subject, observation in pairs)
-        )
+        return DriverResponse(tuple(_with_node_name(observed, subject, request.node) for subject, observed in pairs))
 
     async def _send_in_parts(self, request: DriverRequest) -> DriverResponse:
         data = msgspec.json.encode(request)
@@ -78,11 +71,11 @@ class DriverClient:
         build_response = build_failure_response if changes else _build_refusal
         try:
             return _decode_response(await self._requests.request(request.node, data, changes=changes), request)
-        except NodeRefusedError as error:
+        except migration_requests.NodeRefusedError as error:
             return build_response(request, f"{error}; {MANUAL_ALTERNATIVE_HINT}")
-        except NodeTooOldError as error:
+        except migration_requests.NodeTooOldError as error:
             return build_response(request, str(error))
-        except NoResponseError as error:
+        except migration_requests.NoResponseError as error:
             return build_failure_response(request, str(error))
 
 
@@ -91,19 +84,19 @@ def _decode_response(data: bytes, request: DriverRequest) -> DriverResponse:
     try:
         response = msgspec.json.decode(data, type=DriverResponse)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise NoResponseError(f"the answer of node {request.node} can't be read: {error}") from error
+        raise migration_requests.NoResponseError(f"the answer of node {request.node} can't be read: {error}") from error
     results = response.observations if request.errand is DriverOperation.OBSERVE else response.switched
     if [result.job for result in results] != [subject.job.name for subject in request.subjects]:
-        raise NoResponseError(f"the answer of node {request.node} is about other jobs than the question")
+        raise migration_requests.NoResponseError(
+            f"the answer of node {request.node} is about other jobs than the question"
+        )
     return response
 
 
 def _build_refusal(request: DriverRequest, reason: str) -> DriverResponse:
     if request.errand is DriverOperation.OBSERVE:
         return build_failure_response(request, reason)
-    return DriverResponse(
-        switched=tuple(CutoverResult(subject.job.name, refused=reason) for subject in request.subjects)
-    )
+    return DriverResponse(switched=tuple(CutoverResult(each.job.name, refused=reason) for each in request.subjects))
 
 
 def _with_node_name(observation: Observation, subject: MigratingJob, node: str) -> Observation:

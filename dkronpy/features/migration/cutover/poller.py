@@ -1,7 +1,6 @@
 """Polls the old schedulers of migrated jobs for their runs, and adds the runs to the stored comparisons.
 
-The leader runs this task. A job's counterpart is the same job in the old scheduler; the cutover stops the
-counterpart."""
+The leader runs this task. A job's counterpart is the same job in the old scheduler, and a cutover stops it there."""
 
 from __future__ import annotations
 
@@ -89,12 +88,12 @@ class OldSchedulerPoller:
                 while True:
                     await asyncio.sleep(POLL_DELAY_SECONDS)
                     self._wake.clear()
-                    result, self._next_result = self._next_result, asyncio.get_running_loop().create_future()
+                    result = self._next_result
+                    self._next_result = asyncio.get_running_loop().create_future()
                     result.set_result(await self._poll(group))
+                    timeout = POLL_INTERVAL_SECONDS - POLL_DELAY_SECONDS if self.mirror.table(MIGRATIONS) else None
                     with suppress(TimeoutError):
-                        async with asyncio.timeout(
-                            POLL_INTERVAL_SECONDS - POLL_DELAY_SECONDS if self.mirror.table(MIGRATIONS) else None
-                        ):
+                        async with asyncio.timeout(timeout):
                             await self._wake.wait()
         finally:
             unsubscribe()
@@ -136,10 +135,8 @@ class OldSchedulerPoller:
             await self.comparisons.read_records()
             self._has_loaded = True
         twice = {*self.comparisons.jobs_running_twice()}  # their alarm must not end just because polling has ended
-        moving = migrating_jobs(self.mirror)
-        watched = [
-            (job, migration) for job, migration in moving if is_watched(job, migration, now) or job.name in twice
-        ]
+        jobs = migrating_jobs(self.mirror)
+        watched = [(job, migration) for job, migration in jobs if is_watched(job, migration, now) or job.name in twice]
         if not watched:
             return by_node
         since = await self.comparisons.read_observation_starts()

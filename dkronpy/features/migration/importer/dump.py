@@ -64,10 +64,8 @@ def dump_from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> DkronD
                 continue  # the leader and locks
     if not jobs:
         raise DumpError(f"Dkron has no jobs under {keyspace!r}: use --keyspace if it used another keyspace")
-    return DkronDump(
-        tuple(jobs[name] for name in sorted(jobs)),
-        {name: tuple(places[place] for place in sorted(places)) for name, places in executions.items()},
-    )
+    by_job = {name: tuple(places[place] for place in sorted(places)) for name, places in executions.items()}
+    return DkronDump(tuple(jobs[name] for name in sorted(jobs)), by_job)
 
 
 def dump_from_documents(jobs: object, executions: object = None) -> DkronDump:
@@ -82,10 +80,8 @@ def dump_from_documents(jobs: object, executions: object = None) -> DkronDump:
             executions = executions or document.get("executions")
     if not isinstance(jobs, list):
         raise DumpError("jobs: must be a list of jobs, as in the answer of GET /v1/jobs, or an object with such a list")
-    return DkronDump(
-        tuple(_validate_record(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
-        parse_executions(executions),
-    )
+    records = (_validate_record(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs)))
+    return DkronDump(tuple(records), parse_executions(executions))
 
 
 def parse_executions(executions: object) -> dict[str, tuple[Json, ...]]:

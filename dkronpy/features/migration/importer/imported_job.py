@@ -9,6 +9,7 @@ import re
 import shlex
 import unicodedata
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -68,6 +69,9 @@ class ImportedJob:
     counterpart: Counterpart | None = None
     """Identifies the job in its old scheduler, for comparing their runs; None if that scheduler can't be observed."""
 
+    def with_change(self, kind: ChangeKind, text: str) -> ImportedJob:
+        return replace(self, changes=(*self.changes, ImportChange(kind, text)))
+
 
 @dataclass
 class JobDraft:
@@ -105,7 +109,7 @@ def with_target_tags(job: ImportedJob, tags: Mapping[str, str]) -> ImportedJob:
     if tags:
         return replace(job, document={**job.document, "tags": dict(tags)})
     text = "it ran on one machine, but without tags it runs on every node here: use --tag to choose nodes"
-    return replace(job, changes=(*job.changes, ImportChange(ChangeKind.TARGET, text)))
+    return job.with_change(ChangeKind.TARGET, text)
 
 
 def with_name(job: ImportedJob, name: str) -> ImportedJob:
@@ -149,9 +153,8 @@ def program_name(command: str) -> str:
     for word in command.split():
         if "=" not in word and word.strip("\"'([{;&|!"):
             program = word.strip("\"'()[]{};&|!").rpartition("/")[2].partition(".")[0]
-            if name := replace_invalid_chars(_NON_NAME_PATTERN.sub("-", unicodedata.normalize("NFKC", program))).strip(
-                "-"
-            ):
+            dashed = _NON_NAME_PATTERN.sub("-", unicodedata.normalize("NFKC", program))
+            if name := replace_invalid_chars(dashed).strip("-"):
                 return name
     return "job"
 
@@ -168,8 +171,8 @@ def _format_env(variables: tuple[tuple[str, str], ...]) -> str:
     for name in env:
         check_env_name(name)
     text = ",".join(f"{name}={value}" for name, value in variables)
-    try:
+    with suppress(ExecutorConfigError):
         config = parse_executor_config("shell", {"command": "true", "env": text})
-    except ExecutorConfigError:
-        return json.dumps(env, ensure_ascii=False)
-    return text if isinstance(config, ShellConfig) and config.env == env else json.dumps(env, ensure_ascii=False)
+        if isinstance(config, ShellConfig) and config.env == env:
+            return text
+    return json.dumps(env, ensure_ascii=False)

@@ -69,12 +69,10 @@ class SourceMachine(NamedTuple):
             if not self.is_copy:
                 entry = pwd.getpwuid(home.stat().st_uid)
                 return MachineUser(entry.pw_name, entry.pw_uid, entry.pw_dir) if Path(entry.pw_dir) == home else None
-            rows = [
-                line.split(":")
-                for line in read_source_text(self.resolve(self.to_local_path("/etc/passwd"))).split("\n")
-            ]
+            passwd = read_source_text(self.resolve(self.to_local_path("/etc/passwd")))
         except (KeyError, OSError, FormatError):  # there is no such user, or the copy doesn't say
             return None
+        rows = [line.split(":") for line in passwd.split("\n")]
         matches = (row for row in rows if row[5:6] == [str(self.to_original_path(home))] and row[2].isdecimal())
         return next((MachineUser(row[0], int(row[2]), row[5]) for row in matches), None)
 
@@ -86,7 +84,8 @@ class SourceMachine(NamedTuple):
             link = self.resolve(self.to_local_path("/etc")) / "localtime"
             if link.is_symlink() and load_zone(name := str(link.readlink()).rpartition("zoneinfo/")[2]):
                 return name
-            localtime, timezone = self.resolve(link), self.resolve(self.to_local_path("/etc/timezone"))
+            localtime = self.resolve(link)
+            timezone = self.resolve(self.to_local_path("/etc/timezone"))
             return detect_host_zone(None, localtime, timezone) if localtime.is_file() or timezone.is_file() else ""
         except (OSError, ScheduleError):  # the zone's name is unknown
             return ""

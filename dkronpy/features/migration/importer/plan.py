@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from dkronpy.api.jobs.validation import validate_job
@@ -28,7 +28,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.found import installed
-from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import SOURCE_METADATA_KEYS, ImportedJob
 from dkronpy.features.migration.importer.preview import PREVIEW_FIRE_COUNT, FirePreviewer, PreviewFire, check_executors
@@ -61,8 +61,7 @@ class ImportAction(StrEnum):
         return self not in (ImportAction.KEPT, ImportAction.REFUSED)
 
 
-@dataclass(frozen=True, slots=True)
-class FireComparison:
+class FireComparison(NamedTuple):
     """The next fires by the source's rules, and by the server's."""
 
     source: Sequence[PreviewFire]
@@ -95,9 +94,8 @@ class ImportPlan:
     @property
     def needs_write(self) -> bool:
         """Whether the job or its counters have to be written."""
-        return self.action in (ImportAction.CREATED, ImportAction.CHANGED) or (
-            self.action is ImportAction.UNCHANGED and self.has_stale_counters
-        )
+        needs_counters = self.action is ImportAction.UNCHANGED and self.has_stale_counters
+        return needs_counters or self.action in (ImportAction.CREATED, ImportAction.CHANGED)
 
     @property
     def shadow(self) -> bool:
@@ -105,11 +103,7 @@ class ImportPlan:
 
     @property
     def needs_counterpart(self) -> bool:
-        return self.job.counterpart is not None and self.action in (
-            ImportAction.CREATED,
-            ImportAction.CHANGED,
-            ImportAction.UNCHANGED,
-        )
+        return self.job.counterpart is not None and self.action.is_successful and self.action is not ImportAction.GONE
 
 
 def plan_import(
@@ -117,12 +111,10 @@ def plan_import(
 ) -> list[ImportPlan]:
     """Return a plan for each job, with its next fires, without writing anything. `stored` are the server's jobs. Jobs
     to write come first, parents before their dependents."""
-    installed()  # the executors that jobs may have
+    installed()  # registers the executors that jobs may have
     previewer = FirePreviewer(client, now)
-    job_plans = [
-        _plan_job(client, job, stored.get(job.name), previewer, replace=replace, now=now)
-        for job in check_executors(client, jobs)
-    ]
+    checked = check_executors(client, jobs)
+    job_plans = [_plan_job(client, job, stored.get(job.name), previewer, replace=replace, now=now) for job in checked]
     _note_missing(client, job_plans)
     return _order_by_dependency(job_plans, stored)
 
@@ -205,10 +197,10 @@ def _plan_job(
 def _note_missing(client: Client, job_plans: Iterable[ImportPlan]) -> None:
     """Report what new jobs rely on, but the server does not have."""
     new = [(plan, plan.definition) for plan in job_plans if plan.definition is not None]
-    provisions = _fetch_resources(client, {reference for _, job in new for reference in find_references(job)})
+    resources = _fetch_resources(client, {reference for _, job in new for reference in find_references(job)})
     for plan, job in new:
-        if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.find_missing(job)]:
-            plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
+        for text in resources.find_missing(job):
+            plan.job = plan.job.with_change(ChangeKind.MISSING, text)
 
 
 def _fetch_resources(client: Client, needed: Set[Reference]) -> ClusterResources:
@@ -332,9 +324,8 @@ def _preview_fires(job: ImportedJob, new: model.Job | None, previewer: FirePrevi
         return FireComparison(own_fires, own_fires)
     zone = ZoneInfo(job.document.get("timezone") or previewer.zone)
     local_times = ((fire, datetime.fromtimestamp(fire // SECOND, zone)) for fire in source_fires)
-    return FireComparison(
-        [{"time": format_rfc3339(fire), "local": local.isoformat()} for fire, local in local_times], own_fires
-    )
+    previews = [{"time": format_rfc3339(fire), "local": local.isoformat()} for fire, local in local_times]
+    return FireComparison(previews, own_fires)
 
 
 def batch_executions(executions: Iterable[Json]) -> Iterator[list[Json]]:
@@ -343,12 +334,8 @@ def batch_executions(executions: Iterable[Json]) -> Iterator[list[Json]]:
     size = 0
     for execution in executions:
         length = len(json.dumps(execution))
-        full = (
-            len(batch) == MAX_EXECUTIONS_PER_REQUEST
-            or size + length > MAX_REQUEST_BYTES
-            or execution.get("output_offset")
-        )
-        if batch and full:
+        is_full = len(batch) == MAX_EXECUTIONS_PER_REQUEST or size + length > MAX_REQUEST_BYTES
+        if batch and (is_full or execution.get("output_offset")):
             yield batch
             batch = []
             size = 0

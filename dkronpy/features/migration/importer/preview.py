@@ -22,7 +22,7 @@ from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.executors.found import installed
-from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.imported_job import ImportedJob
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ def _check_executor(job: ImportedJob, executor: str, nodes: dict[str, Sequence[s
         return job
     if executor in nodes:
         text = f"no node can run {executor} yet: see what it needs there in docs/executors.md"
-        return replace(job, changes=(*job.changes, ImportChange(ChangeKind.MISSING, text)))
+        return job.with_change(ChangeKind.MISSING, text)
     fix = "install a package that has it on a node, or create the job with another executor"
     return replace(job, problem=f"executor: there is no {executor!r} here: {fix}")
 
@@ -109,9 +109,8 @@ class FirePreviewer:
     def _compute_fires(self, job: Job) -> list[PreviewFire]:
         if self._exclusions is None or not (job.timezone or self._server_zone):
             document = job.to_document()
-            preview = self._client.preview(
-                {key: document[key] for key in ("name", *TIMING_FIELDS)}, count=PREVIEW_FIRE_COUNT
-            )
+            timing = {key: document[key] for key in ("name", *TIMING_FIELDS)}
+            preview = self._client.preview(timing, count=PREVIEW_FIRE_COUNT)
             return [{"time": fire["time"], "local": fire["local"]} for fire in preview]
         job = msgspec.structs.replace(job, timezone=job.timezone or self.zone, disabled=False)
         schedule = compile_schedule(job)

@@ -11,14 +11,9 @@ import msgspec
 
 from dkronpy.client import Client, Job
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
-from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import ImportedJob
-
-_UNWATCHED_CHANGE: Final = ImportChange(
-    ChangeKind.UNWATCHED,
-    "the cluster can't watch what the old scheduler does: compare it with `dkron execution list` yourself",
-)
 
 
 class ShadowAssigner:
@@ -38,13 +33,13 @@ class ShadowAssigner:
             return job
         document = {**job.document, **self._shadow_fields(job)}
         counterpart = None
-        changes = job.changes
         if self._shadow and document.get("shadow"):
             if job.counterpart is None:
-                changes = (*changes, _UNWATCHED_CHANGE)
+                text = "the cluster can't watch what the old scheduler does"
+                job = job.with_change(ChangeKind.UNWATCHED, f"{text}: compare it with `dkron execution list` yourself")
             else:
                 counterpart = msgspec.structs.replace(job.counterpart, nodes=self._old_nodes or job.counterpart.nodes)
-        return dataclasses.replace(job, document=document, counterpart=counterpart, changes=changes)
+        return dataclasses.replace(job, document=document, counterpart=counterpart)
 
     def _shadow_fields(self, job: ImportedJob) -> Json:
         """Return the fields that say where the job runs, as far as the source doesn't decide them."""

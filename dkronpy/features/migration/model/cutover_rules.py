@@ -2,8 +2,7 @@
 
 Each fire (scheduled time) must run on exactly one side, but the sides can't change at the same moment. So the job first
 gets a revision under which its fires wait. Then the old job is stopped or resumed, which yields the cutover time.
-Finally, backdated revisions assign the waiting fires to their sides: the old scheduler has those with `Job.shadow`
-set."""
+Finally, backdated revisions assign the waiting fires to their sides. `Job.shadow` marks the old scheduler's."""
 
 from __future__ import annotations
 
@@ -85,9 +84,8 @@ def combine_results(results: Mapping[str, CutoverResult], *, begun: bool) -> Com
     present = {node: result for node, result in results.items() if not result.absent}
     if not present:
         where = f" on {', '.join(results)}" if any(results) else ""
-        return CombinedCutoverResult(
-            refused=f"the old scheduler{where} doesn't have the job: import it again, or use --by-hand"
-        )
+        fix = "import it again, or use --by-hand"
+        return CombinedCutoverResult(refused=f"the old scheduler{where} doesn't have the job: {fix}")
     refused = _summarize_reasons({node: result.refused for node, result in present.items()})
     waiting = _summarize_reasons({node: result.waiting for node, result in present.items()})
     if refused and (not begun or all(result.refused for result in present.values())):

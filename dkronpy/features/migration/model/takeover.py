@@ -32,7 +32,6 @@ class DkronTakeoverState(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def newest_server(self) -> str:
-        """The server with the newest log."""
         return max(sorted(self.logs), key=lambda name: (self.logs[name].term, self.logs[name].index))
 
     @property
@@ -68,7 +67,8 @@ class DkronTakeoverState(msgspec.Struct, frozen=True, omit_defaults=True):
         """Return what a takeover that has begun waits for."""
         if self.taker or not self.missing_voters:
             return f"{self.taker or self.newest_server} is taking over Dkron's jobs"
+        missing = ", ".join(self.missing_voters)
         return (
-            f"Dkron may still be running, or have newer jobs, on {', '.join(self.missing_voters)}: replace Dkron there too; "
-            f"if that is not possible, make sure that it has stopped, and start {self.newest_server} with --take-over=alone"
+            f"Dkron may still be running, or have newer jobs, on {missing}: replace Dkron there too; if that is not "
+            f"possible, make sure that it has stopped, and start {self.newest_server} with --take-over=alone"
         )

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -35,6 +36,7 @@ _KNOWN_SETTINGS: Final = _USED_SETTINGS | {
     *("max_commands", "nasty_metachars", "pid_file", "server_address", "server_port"),
 }
 """NRPE's settings, except commands, includes and those that begin with `ssl_`."""
+_Warn = Callable[[str], None]
 
 
 class _NrpeLine(NamedTuple):
@@ -52,15 +54,11 @@ class NrpeImportOptions(NamedTuple):
     concurrency_group: str = ""
 
 
-def read_nrpe(
-    path: Path, options: NrpeImportOptions, warn: Callable[[str], None] = lambda _: None
-) -> list[ImportedJob]:
+def read_nrpe(path: Path, options: NrpeImportOptions, warn: _Warn = lambda _: None) -> list[ImportedJob]:
     """Return the checks in a file and the files that it includes. Call `warn` for each unreadable include and unknown
-    setting. An invalid line becomes a job with a problem.
-
-    Raises OSError, and ValueError, which names the line."""
+    setting. An invalid line becomes a job with a problem. Raises OSError, and ValueError, which names the line."""
     copy = _COPIED_PATH_PATTERN.fullmatch(os.path.abspath(path))
-    lines = list(_read_with_includes(path, SourceMachine(Path(copy[1])) if copy else LOCAL_MACHINE, (), warn))
+    lines = list(_read_lines(path, SourceMachine(Path(copy[1])) if copy else LOCAL_MACHINE, (), warn))
     settings = {line.key: line for line in lines if line.key in _USED_SETTINGS and line.value}
     checks = {match[1]: line for line in lines if (match := _COMMAND_KEY_PATTERN.fullmatch(line.key))}
     for line in lines:
@@ -69,13 +67,12 @@ def read_nrpe(
             warn(f"{line.place}: NRPE knows no setting {line.key[:60]!r}, so it is left out")
     names = UniqueNameGenerator(options.prefix)
     common = _build_common_config(settings)
-    jobs = [
-        _convert_check(name, line, settings, common, options, names.generate(name)) for name, line in checks.items()
-    ]
+    prefix = f"{settings['command_prefix'].value} " if "command_prefix" in settings else ""
+    jobs = [_convert_check(name, line, prefix, common, options, names.generate(name)) for name, line in checks.items()]
     for line in lines:
         if not line.key:
             name = names.generate(f"line-{line.place.rpartition(' ')[2]}")
-            jobs.append(ImportedJob(name, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}"))
+            jobs.append(_reject_line(name, line, line.problem))
     return jobs
 
 
@@ -96,30 +93,25 @@ def _build_common_config(settings: dict[str, _NrpeLine]) -> dict[str, str]:
     return config
 
 
+def _reject_line(job: str, line: _NrpeLine, problem: str) -> ImportedJob:
+    return ImportedJob(job, {}, "NRPE", line.place, problem=f"{line.place}: {problem}")
+
+
 def _convert_check(
-    name: str,
-    line: _NrpeLine,
-    settings: dict[str, _NrpeLine],
-    common: dict[str, str],
-    options: NrpeImportOptions,
-    job: str,
+    name: str, line: _NrpeLine, command_prefix: str, common: dict[str, str], options: NrpeImportOptions, job: str
 ) -> ImportedJob:
-    draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
     if line.problem:
-        return ImportedJob(job, {}, draft.origin, line.place, problem=f"{line.place}: {line.problem}")
-    prefix = settings.get("command_prefix")
-    command = f"{prefix.value} {line.value}" if prefix else line.value
+        return _reject_line(job, line, line.problem)
+    draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
+    command = command_prefix + line.value
     if any(match[1].startswith("ARG") for match in _MACRO_PATTERN.finditer(command)):
-        draft.problem = (
-            f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: write them into the command"
-        )
+        fix = "write them into the command"
+        draft.problem = f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: {fix}"
         return draft.build()
     draft.add_change(ChangeKind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
     if command.count("$") % 2 and not command.endswith("$"):
-        draft.add_change(
-            ChangeKind.MEANING,
-            "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't",
-        )
+        note = "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't"
+        draft.add_change(ChangeKind.MEANING, note)
     # NRPE reads $$ as one dollar sign.
     command = _MACRO_PATTERN.sub(lambda match: match[0] if match[1] else "$", command)
     draft.document |= {
@@ -130,8 +122,9 @@ def _convert_check(
         "executor_config": {**build_shell_config(command, {}), **common},
         "metadata": {"imported_from": line.place, "nrpe_command": name},
     }
-    if spread := _interval(options.schedule):
-        draft.document["spread"] = spread
+    if options.schedule.startswith("@every "):  # the checks are spread over their interval
+        with suppress(ValueError):  # the job's validation reports an invalid interval
+            draft.document["spread"] = format_duration(parse_interval(options.schedule.removeprefix("@every ").strip()))
     if options.concurrency_group:
         draft.document["concurrency_groups"] = [options.concurrency_group]
     if name != draft.name:
@@ -139,22 +132,10 @@ def _convert_check(
     return draft.build()
 
 
-def _interval(schedule: str) -> str:
-    """Return the interval of an `@every`, over which the checks are spread; empty for other schedules."""
-    if not schedule.startswith("@every "):
-        return ""
-    try:
-        return format_duration(parse_interval(schedule.removeprefix("@every ").strip()))
-    except ValueError:  # reported with the job
-        return ""
-
-
-def _read_with_includes(
-    path: Path, machine: SourceMachine, including_files: tuple[Path, ...], warn: Callable[[str], None]
-) -> Iterator[_NrpeLine]:
+def _read_lines(path: Path, machine: SourceMachine, parents: tuple[Path, ...], warn: _Warn) -> Iterator[_NrpeLine]:
     """Yield settings in order, with included files in place."""
-    if path in including_files or len(including_files) >= _MAX_INCLUDE_DEPTH:
-        raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*including_files, path)))}")
+    if path in parents or len(parents) >= _MAX_INCLUDE_DEPTH:
+        raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*parents, path)))}")
     try:
         text = read_source_text(machine.resolve(path))
     except FormatError as error:
@@ -168,7 +149,7 @@ def _read_with_includes(
             included = machine.to_local_path(machine.to_original_path(path).parent / line.value)
         for part in _list_include_dir(included, machine) if line.key == "include_dir" else (included,):
             try:
-                yield from _read_with_includes(part, machine, (*including_files, path), warn)
+                yield from _read_lines(part, machine, (*parents, path), warn)
             except OSError as error:
                 reason = f"can't read {part}: {error.strerror}"
                 warn(f"{line.place}: {line.key}={line.value} is left out, as in NRPE: {reason}")

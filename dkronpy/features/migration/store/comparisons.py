@@ -1,14 +1,15 @@
 """Reads and updates the stored comparisons between migrated jobs and their old schedulers.
 
-An observation lists the old scheduler's runs in a period. This module loads the cluster's own executions of that period
-and lets `compare` merge both into the job's record. The records are not in the mirror (the in-memory copy of the
-store)."""
+An observation lists the old scheduler's runs in a period. This module loads the cluster's own executions of that
+period, and `compare` merges both into the job's record. The mirror (the store's in-memory copy) lacks these records."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -16,15 +17,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges, split_by_definition
 from dkronpy.core.values.units import TimeNs
+from dkronpy.features.migration.compare import merging
 from dkronpy.features.migration.compare.double_runs import runs_twice
-from dkronpy.features.migration.compare.merging import (
-    accept_observation,
-    is_worth_storing,
-    merge_observation,
-    merge_results,
-    needed_since,
-    resumes_at,
-)
 from dkronpy.features.migration.compare.results import OwnResults
 from dkronpy.features.migration.compare.rules import MatchRules, collect_own_fires
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
@@ -36,15 +30,7 @@ from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writing import Writer, guard_unchanged
 from dkronpy.storage.history.contract import ExecutionQuery, History
-from dkronpy.storage.store.contract import (
-    MAX_BATCH_OPERATIONS,
-    MAX_COMMIT_BYTES,
-    CommitTooLargeError,
-    Guard,
-    Put,
-    Store,
-    StoreEntry,
-)
+from dkronpy.storage.store import contract
 
 log = logging.getLogger(__name__)
 
@@ -61,15 +47,15 @@ class _RecordUpdate(NamedTuple):
 
     job: str
     record: ComparisonRecord
-    guards: list[Guard]
-    put: Put
+    guards: list[contract.Guard]
+    put: contract.Put
 
 
 class ComparisonStore(Writer):
     """Caches and writes the comparison records. Its methods raise StoreError and HistoryError."""
 
     def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, jobs: JobRecordWriter
+        self, store: contract.Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, jobs: JobRecordWriter
     ) -> None:
         super().__init__(store, mirror, now)
         self._history = history
@@ -81,7 +67,8 @@ class ComparisonStore(Writer):
     async def read_records(self, names: Sequence[str] | None = None) -> dict[str, ComparisonRecord]:
         """Return the records of these jobs, or of all. A job has none until its old scheduler has been polled."""
         if names is None:
-            self._cache = dict(self._decode_entry(entry) for entry in await self._list())
+            entries = await contract.list_all(self._store, self._keys.of(COMPARISONS)(""))
+            self._cache = dict(map(self._decode_entry, entries))
         else:
             await self._read(names)
         records = {name: self._cached_record(name) for name in (self._cache if names is None else names)}
@@ -89,11 +76,10 @@ class ComparisonStore(Writer):
 
     async def read_observation_starts(self) -> dict[str, TimeNs]:
         """Return for each migrated job without parents the time after which its old runs are still needed."""
-        migrations = {job.name: migration for job, migration in migrating_jobs(self._mirror) if not job.parents}
-        records = await self.read_records() if migrations else {}
+        starts = {job.name: migration.since for job, migration in migrating_jobs(self._mirror) if not job.parents}
+        records = await self.read_records() if starts else {}
         return {
-            name: needed_since(records[name]) if name in records else migration.since
-            for name, migration in migrations.items()
+            name: merging.needed_since(records[name]) if name in records else since for name, since in starts.items()
         }
 
     def jobs_running_twice(self) -> list[str]:
@@ -114,15 +100,15 @@ class ComparisonStore(Writer):
             by_job.setdefault(observation.job, []).append(observation)
         names = sorted(by_job)
         async with self._add_lock:
-            for first in range(0, len(names), MAX_BATCH_OPERATIONS // 2):
-                batch = {name: by_job[name] for name in names[first : first + MAX_BATCH_OPERATIONS // 2]}
+            for first in range(0, len(names), contract.MAX_BATCH_OPERATIONS // 2):
+                batch = {name: by_job[name] for name in names[first : first + contract.MAX_BATCH_OPERATIONS // 2]}
                 await self._read([name for name in batch if name not in self._cache])
-                while not await self._add(batch, copied=from_file):
+                while not await self._add(batch, from_file=from_file):
                     await self._read(list(batch))
 
     # ---- The store.
 
-    async def _add(self, by_job: dict[str, list[Observation]], *, copied: bool) -> bool:
+    async def _add(self, by_job: dict[str, list[Observation]], *, from_file: bool) -> bool:
         """Update and store the records. Return False if another server has changed a record or a migration."""
         changed: list[_RecordUpdate] = []
         for name, observations in by_job.items():
@@ -136,18 +122,18 @@ class ComparisonStore(Writer):
                 guards.append(guard_unchanged(self._keys.of(MIGRATIONS)(name), self._mirror.table(MIGRATIONS)[name]))
             # Encoding and decoding makes a deep copy. The cached record must stay unchanged in case the commit fails.
             record = ComparisonRecord(migration.since) if old is None else COMPARISONS.decode(encode(old))
-            for seen in _split_into_rounds(observations):
-                accepted = [each for each in seen if accept_observation(record, each, self._now(), from_file=copied)]
-                await self._merge(record, job, migration, accepted)
-            if copied or is_worth_storing(old, record):
-                changed.append(_RecordUpdate(name, record, guards, Put(key, encode(record))))
+            for observed in _split_into_rounds(observations):
+                accept = partial(merging.accept_observation, record, from_file=from_file)
+                await self._merge(record, job, migration, [each for each in observed if accept(each, self._now())])
+            if from_file or merging.is_worth_storing(old, record):
+                changed.append(_RecordUpdate(name, record, guards, contract.Put(key, encode(record))))
         while changed:
             count = _count_fitting([len(each.put.value) for each in changed])
             batch = changed[:count]
             changed = changed[count:]
             try:
                 revision = await self._commit([g for each in batch for g in each.guards], [each.put for each in batch])
-            except CommitTooLargeError as error:
+            except contract.CommitTooLargeError as error:
                 log.warning("the comparison is too large to be stored: %s", error, extra={"job": batch[0].job})
                 continue
             if revision is None:
@@ -161,7 +147,7 @@ class ComparisonStore(Writer):
         migration = get_migration(self._mirror, name)
         return None if cached is None or migration is None or cached.value.since != migration.since else cached.value
 
-    def _decode_entry(self, entry: StoreEntry) -> tuple[str, Versioned[ComparisonRecord]]:
+    def _decode_entry(self, entry: contract.StoreEntry) -> tuple[str, Versioned[ComparisonRecord]]:
         name = self._keys.split(entry.key)[1]
         cached = self._cache.get(name)
         if cached is None or cached.revision != entry.revision:
@@ -176,14 +162,6 @@ class ComparisonStore(Writer):
             else:
                 self._cache[name] = self._decode_entry(entry)[1]
 
-    async def _list(self) -> list[StoreEntry]:
-        entries: list[StoreEntry] = []
-        while True:
-            page = await self._store.list(self._keys.of(COMPARISONS)(""), after=entries[-1].key if entries else "")
-            entries += page.entries
-            if not page.more:
-                return entries
-
     # ---- This cluster's own executions.
 
     async def _merge(
@@ -192,7 +170,7 @@ class ComparisonStore(Writer):
         """Merge accepted observations into the record. Each observation must be from a different machine."""
         if not observations:
             return
-        after = min(resumes_at(record, observation) for observation in observations)
+        after = min(merging.resumes_at(record, observation) for observation in observations)
         until = min(max(observation.until for observation in observations), self._decided_until(job, migration))
         revisions: list[tuple[int, Job | None]] = [(job.since, job)]
         if after < min(job.since, until):
@@ -207,13 +185,13 @@ class ComparisonStore(Writer):
                     executions = await self._read_executions(job.name, start, stop, min(times, default=0))
                 fires = collect_own_fires(rules, executions, start, stop)
                 for observation in observations:
-                    merge_observation(record, rules, observation, fires, stop)
+                    merging.merge_observation(record, rules, observation, fires, stop)
                 start = stop
                 await asyncio.sleep(0)
         if awaited := {awaited.fire for each in observations for awaited in record.lanes[each.node].awaited}:
             results = await self._read_results(job.name, awaited)
             for observation in observations:
-                merge_results(record, MatchRules(job, migration), observation, results)
+                merging.merge_results(record, MatchRules(job, migration), observation, results)
 
     def _decided_until(self, job: Job, migration: Migration) -> TimeNs:
         """Return the time up to which all of the job's fires are decided and stored, and none still waits."""
@@ -262,8 +240,7 @@ class ComparisonStore(Writer):
         for e in ended:
             text = outputs[e.key].data.decode(errors="replace") if e.key in outputs else ""
             output = text if text or not e.output_size else None
-            run = OldRun(e.fire, e.node, success=e.success, exit_code=e.exit_code, output=output)
-            results[e.fire].append(run)
+            results[e.fire].append(OldRun(e.fire, e.node, success=e.success, exit_code=e.exit_code, output=output))
         return results
 
 
@@ -274,20 +251,18 @@ def _may_be_missed(execution: Execution) -> bool:
 
 def _split_into_rounds(observations: Sequence[Observation]) -> list[list[Observation]]:
     """Split a job's observations into rounds, each with at most one observation of each machine."""
-    rounds: list[list[Observation]] = []
-    last_round: dict[str, int] = {}
+    rounds: dict[int, list[Observation]] = {}
+    seen = Counter[str]()
     for observation in observations:
-        index = last_round[observation.node] = last_round.get(observation.node, -1) + 1
-        if index == len(rounds):
-            rounds.append([])
-        rounds[index].append(observation)
-    return rounds
+        rounds.setdefault(seen[observation.node], []).append(observation)
+        seen[observation.node] += 1
+    return list(rounds.values())
 
 
 def _count_fitting(sizes: Sequence[int]) -> int:
     """Return how many records of these sizes fit into a commit with two guards each; at least one."""
     count = 1
-    room = MAX_COMMIT_BYTES // 2 - sizes[0]
-    while count < min(len(sizes), MAX_BATCH_OPERATIONS // 3) and (room := room - sizes[count]) > 0:
+    room = contract.MAX_COMMIT_BYTES // 2 - sizes[0]
+    while count < min(len(sizes), contract.MAX_BATCH_OPERATIONS // 3) and (room := room - sizes[count]) > 0:
         count += 1
     return count

@@ -15,17 +15,10 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
 from dkronpy.features.migration.model.migration import Counterpart, Cutover, Migration
+from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.job_names import ancestors_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import (
-    JobNotFoundError,
-    OwnedByDirectoryError,
-    WriteHooks,
-    Writer,
-    WrongSchedulerError,
-    guard_unchanged,
-)
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
 _Update = tuple[Sequence[Job], Migration]
@@ -41,7 +34,6 @@ def get_migration(mirror: Mirror, name: str) -> Migration | None:
 
 
 def migrating_jobs(mirror: Mirror) -> Iterator[tuple[Job, Migration]]:
-    """Yield the jobs that have a counterpart."""
     for name in sorted(mirror.table(MIGRATIONS)):
         if (migration := get_migration(mirror, name)) is not None:
             yield mirror.jobs[name].value, migration
@@ -52,7 +44,7 @@ def root_ancestors(mirror: Mirror, job: Job) -> list[Job]:
     return [ancestor for ancestor in ancestors_of(mirror, job) if not ancestor.parents]
 
 
-class MigrationWriteHooks(WriteHooks):
+class MigrationWriteHooks(writing.WriteHooks):
     def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
         """Reject an edit or a deletion that would let the job run on both sides or on neither."""
         if (migration := get_migration(mirror, old.name)) is None:
@@ -64,24 +56,21 @@ class MigrationWriteHooks(WriteHooks):
                 text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
             else:
                 text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
-            raise WrongSchedulerError(
-                "shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first"
-            )
+            fix = f"To change only this side, run dkron compare --forget {old.name} first"
+            raise writing.WrongSchedulerError("shadow", f"{text}. {fix}")
 
 
-def _cutover_in_progress_error(job: Job) -> WrongSchedulerError:
-    command = "take" if job.shadow else "give-back"
-    return WrongSchedulerError(
-        "", f"job {job.name!r} is being switched: dkron {command} {job.name} waits until that is done"
-    )
+def _cutover_in_progress_error(job: Job) -> writing.WrongSchedulerError:
+    command = f"dkron {'take' if job.shadow else 'give-back'} {job.name}"
+    return writing.WrongSchedulerError("", f"job {job.name!r} is being switched: {command} waits until that is done")
 
 
-class MigrationWriter(Writer):
+class MigrationWriter(writing.Writer):
     async def set_counterpart(self, name: str, counterpart: Counterpart | None, *, by: str) -> None:
         """Set the job's counterpart, or remove it. A different counterpart restarts the comparison. Raises JobError."""
 
         def make(_: Migration | None) -> Migration | None:
-            job = self._job(name)
+            job = self._require_job(name).value
             old = get_migration(self._mirror, name)
             if old is not None and old.counterpart == counterpart:
                 return old
@@ -109,12 +98,11 @@ class MigrationWriter(Writer):
                 if migration.switch is not None:
                     raise _cutover_in_progress_error(job)
                 if not shadow and not migration.cut:
-                    raise WrongSchedulerError(
-                        "", f"job {name!r} runs on both sides: to keep only this one, stop it there"
-                    )
+                    fix = "to keep only this one, stop it there"
+                    raise writing.WrongSchedulerError("", f"job {name!r} runs on both sides: {fix}")
                 return (), migration
             if job.source:
-                raise OwnedByDirectoryError.job(job)
+                raise writing.OwnedByDirectoryError.job(job)
             cutover = migration.switch or Cutover(self._now(), by)
             if not by_hand:
                 return (), replace(migration, switch=cutover, failure="")
@@ -129,17 +117,15 @@ class MigrationWriter(Writer):
         def change(job: Job, migration: Migration) -> _Update:
             cutover = migration.switch
             if cutover is None:
-                raise WrongSchedulerError("", f"job {name!r} is not being switched")
+                raise writing.WrongSchedulerError("", f"job {name!r} is not being switched")
             if not cutover.by_hand and (job.awaits_cutover or cutover_time is not None):
-                raise WrongSchedulerError(
-                    "", f"the leader is switching job {name!r}: take that over with --by-hand first"
-                )
+                fix = "take that over with --by-hand first"
+                raise writing.WrongSchedulerError("", f"the leader is switching job {name!r}: {fix}")
             if not job.awaits_cutover:
                 return (), replace(migration, switch=None)
             if cutover_time is not None and cutover_time < job.since:
-                raise WrongSchedulerError(
-                    "at", "is before the fires began to wait: leave it out, and backfill what did not run"
-                )
+                fix = "leave it out, and backfill what did not run"
+                raise writing.WrongSchedulerError("at", f"is before the fires began to wait: {fix}")
             return self._end_cutover(job, migration, {} if cutover_time is None else {"": cutover_time})
 
         await self._change(name, change, by)
@@ -199,39 +185,33 @@ class MigrationWriter(Writer):
 
     async def _change(self, name: str, change: Callable[[Job, Migration], _Update], by: str = "") -> None:
         """Commit the update that `change` returns. `by` defaults to the user who requested the cutover."""
-        keys = self._keys
-        mirror = self._mirror
+        key = self._keys.of(MIGRATIONS)(name)
         while True:
-            job = self._job(name)
-            migration = get_migration(mirror, name)
+            job = self._require_job(name).value
+            migration = get_migration(self._mirror, name)
             if migration is None:
-                raise WrongSchedulerError(
-                    "", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow"
-                )
+                fix = "import it with --shadow, or edit its shadow"
+                raise writing.WrongSchedulerError("", f"job {name!r} has no old scheduler: {fix}")
+            stored = self._mirror.table(MIGRATIONS)[name]
             edits, new = change(job, migration)
             if not edits and new == migration:
                 # The in-memory mirror may lag, so only the store can confirm that there is nothing to change.
-                if await self._confirm_unchanged(keys.of(MIGRATIONS)(name), mirror.table(MIGRATIONS)[name]):
+                if await self._confirm_unchanged(key, stored):
                     return
                 continue
             author = by or ("" if migration.switch is None else migration.switch.by)
-            operations: list[Operation] = [Put(keys.of(MIGRATIONS)(name), encode(new))]
+            operations: list[Operation] = [Put(key, encode(new))]
             if edits:
                 operations += self._put_revisions(edits, author)
             if event := _describe_for_audit(job, migration, edits[-1] if edits else job, new):
                 action, detail = event
                 operations.append(self._audit(author, action, ObjectKind.JOB, name, detail=detail))
             guards = [
-                guard_unchanged(keys.job(name), mirror.jobs[name]),
-                guard_unchanged(keys.of(MIGRATIONS)(name), mirror.table(MIGRATIONS)[name]),
+                writing.guard_unchanged(self._keys.job(name), self._mirror.jobs[name]),
+                writing.guard_unchanged(key, stored),
             ]
             if await self._commit(guards, operations) is not None:
                 return
-
-    def _job(self, name: str) -> Job:
-        if name not in self._mirror.jobs:
-            raise JobNotFoundError(name)
-        return self._mirror.jobs[name].value
 
 
 def _describe_for_audit(job: Job, migration: Migration, new_job: Job, new: Migration) -> tuple[AuditAction, str] | None:

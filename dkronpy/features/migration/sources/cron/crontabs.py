@@ -1,7 +1,6 @@
 """Finds the lines of migrated jobs in this machine's crontabs, for the cron driver.
 
-A job's counterpart describes the line from which the job was imported. A cutover comments that line out, and a rollback
-restores it."""
+A job's counterpart describes the line that it came from. A cutover comments that line out; a rollback restores it."""
 
 from __future__ import annotations
 
@@ -17,12 +16,7 @@ from dkronpy.core.schedule.zone_names import detect_host_zone, load_zone
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.imported_job import program_name
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, MigratingJob
-from dkronpy.features.migration.sources.cron.files import (
-    SPOOL_DIRS,
-    SYSTEM_CRONTAB_PATHS,
-    current_user_name,
-    is_ignored_by_cron,
-)
+from dkronpy.features.migration.sources.cron import files, writing
 from dkronpy.features.migration.sources.cron.kinds import detect_installed_cron
 from dkronpy.features.migration.sources.cron.lines import (
     CUTOVER_MARK_PATTERN,
@@ -34,13 +28,7 @@ from dkronpy.features.migration.sources.cron.lines import (
     strip_record_prefix,
 )
 from dkronpy.features.migration.sources.cron.runs import CronLine
-from dkronpy.features.migration.sources.cron.writing import (
-    AnyCrontab,
-    CrontabFile,
-    CrontabUnreadableError,
-    UserCrontab,
-    path_under,
-)
+from dkronpy.features.migration.sources.cron.writing import AnyCrontab, CrontabFile, CrontabUnreadableError, UserCrontab
 
 ROLLBACK_NOTE_PATTERN: Final = re.compile(
     r"^# dkronpy had job (?P<job>\S+) from (?P<stopped>[\dT:-]+Z) to (?P<resumed>[\dT:-]+Z)\n", re.MULTILINE
@@ -88,9 +76,11 @@ class MachineCrontabs:
             self.timezone = detect_host_zone(None, root / "etc/localtime", root / "etc/timezone")
         except ScheduleError:  # the zone's name is unknown, so rely on the agent's TZ variable
             self.timezone = local_zone()
-        table, directory = (path_under(root, path) for path in SYSTEM_CRONTAB_PATHS)
-        files = [file for file in sorted(directory.glob("*")) if not is_ignored_by_cron(file.name, debian=self._debian)]
-        self._system = [CrontabFile(file) for file in (table, *files)]
+        table, directory = (writing.path_under(root, path) for path in files.SYSTEM_CRONTAB_PATHS)
+        paths = [
+            file for file in sorted(directory.glob("*")) if not files.is_ignored_by_cron(file.name, debian=self._debian)
+        ]
+        self._system = [CrontabFile(file) for file in (table, *paths)]
 
     def text(self, crontab: AnyCrontab) -> str:
         """Return a crontab's text. Raises CrontabUnreadableError."""
@@ -105,28 +95,26 @@ class MachineCrontabs:
         return located.line
 
     def loaded_lines(self) -> list[LocatedLine]:
-        """Return the lines of all crontabs that were read."""
         return [line for content in self._cache.values() if isinstance(content, tuple) for line in content[1]]
 
     def readable_lines(self, counterpart: Counterpart) -> list[LocatedLine]:
         """Return the lines of the system's and the user's crontabs, as far as they can be read."""
         lines: list[LocatedLine] = []
-        for crontab in (*self._system, UserCrontab(self._root, counterpart.user or current_user_name())):
+        for crontab in (*self._system, UserCrontab(self._root, counterpart.user or files.current_user_name())):
             with suppress(CrontabUnreadableError):  # `read_source_crontab` reports this if it matters
                 lines += self._load(crontab)[1]
         return lines
 
     def read_source_crontab(self, subject: MigratingJob) -> list[LocatedLine]:
-        """Return the lines of the crontab in which a job's line is or was. Raises CrontabUnreadableError.
-
-        If the job was imported from a copy, use the crontab from which cron really runs the line."""
+        """Return the lines of the crontab in which a job's line is or was. If the job was imported from a copy, use the
+        crontab from which cron really runs the line. Raises CrontabUnreadableError."""
         counterpart = subject.counterpart
-        user_crontab = UserCrontab(self._root, counterpart.user or current_user_name())
-        path = path_under(self._root, counterpart.place)
+        user_crontab = UserCrontab(self._root, counterpart.user or files.current_user_name())
+        path = writing.path_under(self._root, counterpart.place)
         readable = self.readable_lines(counterpart)
         if commented_out := [line for line in readable if line.entry.cut_over_job == subject.job.name]:
             return self._load(commented_out[0].crontab)[1]
-        if not counterpart.place or Path(counterpart.place).parent in SPOOL_DIRS:
+        if not counterpart.place or Path(counterpart.place).parent in files.SPOOL_DIRS:
             return self._load(user_crontab)[1]
         for crontab in self._system:
             if os.path.realpath(crontab.path) == os.path.realpath(path):
@@ -154,7 +142,8 @@ class MachineCrontabs:
 
     def _parse_lines(self, crontab: AnyCrontab, text: str) -> Iterator[LocatedLine]:
         raw_lines = text.split("\n")
-        columns, cron = (0, self._cron) if crontab.user else (1, CronKind.VIXIE)
+        columns = 0 if crontab.user else 1
+        cron = self._cron if crontab.user else CronKind.VIXIE
         for entry in parse_entries(text, cron):
             schedule, *words = split_line(entry.line, columns)
             if len(words) > columns:

@@ -16,6 +16,7 @@ from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob
+from dkronpy.features.migration.sources.cron import writing
 from dkronpy.features.migration.sources.cron.crontabs import (
     ROLLBACK_NOTE_PATTERN,
     LocatedLine,
@@ -24,14 +25,6 @@ from dkronpy.features.migration.sources.cron.crontabs import (
 )
 from dkronpy.features.migration.sources.cron.lines import CUTOVER_MARK_PATTERN, format_cutover_mark
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE
-from dkronpy.features.migration.sources.cron.writing import (
-    AnyCrontab,
-    CrontabBusyError,
-    CrontabError,
-    CrontabUnreadableError,
-    lock_crontab,
-    replace_crontab,
-)
 
 _FIRST_SAFE_SECOND: Final = 10
 """The second of a minute by which cron has read its crontabs, also on a busy machine."""
@@ -56,7 +49,7 @@ class CronCutover:
 
     def __post_init__(self) -> None:
         self._now = self.clock() // SECOND * SECOND
-        self._changes: dict[AnyCrontab, dict[int, tuple[MigratingJob, LocatedLine]]] = {}
+        self._changes: dict[writing.AnyCrontab, dict[int, tuple[MigratingJob, LocatedLine]]] = {}
         """The lines to change, by their numbers."""
 
     def check(self, subjects: Sequence[MigratingJob]) -> list[CutoverResult]:
@@ -65,9 +58,9 @@ class CronCutover:
         for crontab, changes in self._changes.items():
             try:
                 # Taking the lock also checks that this process may change the crontab.
-                with lock_crontab(crontab):
+                with writing.lock_crontab(crontab):
                     pass
-            except (CrontabError, CrontabBusyError) as error:
+            except (writing.CrontabError, writing.CrontabBusyError) as error:
                 for subject, _ in changes.values():
                     results[subject.job.name] = _failure_result(subject, error, begun=False)
         return [replace(results[subject.job.name], cut=0) for subject in subjects]
@@ -81,8 +74,8 @@ class CronCutover:
             ready = [(subject, line) for subject, line in changes.values() if results[subject.job.name].cut]
             try:
                 if ready:
-                    replace_crontab(crontab, old, self._edit_text(old, ready), self.clock, deadline)
-            except (CrontabError, CrontabBusyError) as error:
+                    writing.replace_crontab(crontab, old, self._edit_text(old, ready), self.clock, deadline)
+            except (writing.CrontabError, writing.CrontabBusyError) as error:
                 results |= {subject.job.name: _failure_result(subject, error, begun=True) for subject, _ in ready}
         return [results[subject.job.name] for subject in subjects]
 
@@ -91,7 +84,7 @@ class CronCutover:
         name = subject.job.name
         try:
             line = self._find_line(subject)
-        except CrontabError as error:
+        except writing.CrontabError as error:
             return _failure_result(subject, error, begun=begun)
         if line is None:
             return CutoverResult(name, absent=True)
@@ -99,7 +92,8 @@ class CronCutover:
             self._changes.setdefault(line.crontab, {})[line.entry.number] = subject, line
             if waiting := self._find_wait_reason(subject, line, _LAST_START_SECOND if begun else _LAST_CHECK_SECOND):
                 return CutoverResult(name, waiting=waiting)
-            cut = self._now if not self.active or self._has_fired(subject, line) else None
+            # If a restored line has not come due since the cutover began, that beginning is the cutover time.
+            cut = self._now if not self.active or self._was_due_since(line, subject.since) else None
         else:
             # An earlier attempt has changed the line already. Report the same time as then.
             cut = self.crontabs.with_rollback_times(name, line).resumed if self.active else line.line.stopped
@@ -111,20 +105,19 @@ class CronCutover:
         """Return the job's line. Raises CrontabError if it is unclear what has become of it."""
         counterpart = subject.counterpart
         if counterpart.schedule == REBOOT_SCHEDULE:
-            raise CrontabError("@reboot has no equivalent here: leave this line to cron")
+            raise writing.CrontabError("@reboot has no equivalent here: leave this line to cron")
         lines = self.crontabs.read_source_crontab(subject)
         free = [line for line in lines if line.entry.number not in self._changes.get(line.crontab, ())]
         if line := find_job_line(subject, free):
             return line
         for line in (*lines, *self.crontabs.readable_lines(counterpart)):
             if line.matches(counterpart) and line in lines:
-                raise CrontabError(
-                    f"{line.location} belongs to another job{line.entry.cut_over_job and f', {line.entry.cut_over_job}'}"
-                )
+                other_job = f", {line.entry.cut_over_job}" if line.entry.cut_over_job else ""
+                raise writing.CrontabError(f"{line.location} belongs to another job{other_job}")
             if line.matches(counterpart) and not line.entry.cut_over_job:
-                raise CrontabError(f"its line has moved to {line.location}: import that crontab again")
+                raise writing.CrontabError(f"its line has moved to {line.location}: import that crontab again")
             if line.resembles(counterpart) and line in lines and not line.entry.cut_over_job:
-                raise CrontabError(f"its line is gone, or has become {line.location}: import the crontab again")
+                raise writing.CrontabError(f"its line is gone, or has become {line.location}: import the crontab again")
         return None
 
     def _find_wait_reason(self, subject: MigratingJob, line: LocatedLine, last: int) -> str:
@@ -138,27 +131,24 @@ class CronCutover:
         if timezone.span(second).offset > timezone.span(second - _CATCH_UP_SECONDS).offset:
             return "the clock has just skipped an hour, and cron may still be starting its jobs"
         delay = line.entry.env.get("RANDOM_DELAY", "")
-        if delay.isdecimal() and int(delay):
-            fire = line.line._replace(stopped=None).next_fire(self._now - (int(delay) + 1) * MINUTE)
-            if fire is not None and fire <= self._now:
-                return f"cron may still start its last fire, because of RANDOM_DELAY={delay}"
+        if delay.isdecimal() and int(delay) and self._was_due_since(line, self._now - (int(delay) + 1) * MINUTE):
+            return f"cron may still start its last fire, because of RANDOM_DELAY={delay}"
         return ""
 
-    def _has_fired(self, subject: MigratingJob, line: LocatedLine) -> bool:
-        """Whether the line has come due since the cutover began. If not, that beginning is the cutover time."""
-        fire = line.line._replace(stopped=None).next_fire(subject.since)
+    def _was_due_since(self, line: LocatedLine, since: TimeNs) -> bool:
+        fire = line.line._replace(stopped=None).next_fire(since)
         return fire is not None and fire <= self._now
 
     def _edit_text(self, text: str, changes: Sequence[tuple[MigratingJob, LocatedLine]]) -> str:
         lines = text.split("\n")
         for subject, line in changes:
             index = line.entry.number - 1
-            mark = CUTOVER_MARK_PATTERN.match(lines[index])
-            lines[index] = (
-                lines[index][mark.end() :] if mark else format_cutover_mark(subject.job.name, self._now) + lines[index]
-            )
+            if mark := CUTOVER_MARK_PATTERN.match(lines[index]):
+                lines[index] = lines[index][mark.end() :]
+            else:
+                lines[index] = format_cutover_mark(subject.job.name, self._now) + lines[index]
         for subject, line in changes:
-            if self.active and self._has_fired(subject, line):
+            if self.active and self._was_due_since(line, subject.since):
                 span = f"from {format_rfc3339(line.line.stopped or 0)} to {format_rfc3339(self._now)}"
                 end = len(lines) - 1
                 while end and lines[end - 1].endswith("\\"):  # BusyBox joins that line with the next
@@ -170,6 +160,6 @@ class CronCutover:
 
 def _failure_result(subject: MigratingJob, error: Exception, *, begun: bool) -> CutoverResult:
     """Return the result for an error. Once a cutover has `begun`, an unreadable crontab may already be changed."""
-    if isinstance(error, CrontabBusyError) or (begun and isinstance(error, CrontabUnreadableError)):
+    if isinstance(error, writing.CrontabBusyError) or (begun and isinstance(error, writing.CrontabUnreadableError)):
         return CutoverResult(subject.job.name, waiting=str(error))
     return CutoverResult(subject.job.name, refused=str(error))

@@ -18,21 +18,8 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
-from dkronpy.features.migration.sources.cron.crontabs import (
-    LocatedLine,
-    MachineCrontabs,
-    find_job_line,
-    imported_cron_kind,
-)
+from dkronpy.features.migration.sources.cron import crontabs, logs
 from dkronpy.features.migration.sources.cron.cutover import CronCutover
-from dkronpy.features.migration.sources.cron.logs import (
-    LOGGING_HINT,
-    CronLog,
-    CronLogError,
-    parse_copied_logs,
-    read_machine_log,
-    short_host_name,
-)
 from dkronpy.features.migration.sources.cron.runs import CronLine, LoggedRuns
 from dkronpy.features.migration.sources.cron.writing import CrontabUnreadableError
 from dkronpy.runner.system.process import list_processes
@@ -57,10 +44,14 @@ class CronDriver(SchedulerDriver):
         timezone = timezone or local_zone()
         lines = [_imported_line(subject, subject.job.timezone or timezone) for subject in subjects]
         observations: list[Observation] = []
-        for host, log in parse_copied_logs(data, get_zone(timezone), self._clock()).items():
+        for host, log in logs.parse_copied_logs(data, get_zone(timezone), self._clock()).items():
             runs = LoggedRuns(log.events, lines)
             for subject, line in zip(subjects, lines, strict=True):
-                named = (node for node in subject.counterpart.nodes if short_host_name(node) == short_host_name(host))
+                named = (
+                    node
+                    for node in subject.counterpart.nodes
+                    if logs.short_host_name(node) == logs.short_host_name(host)
+                )
                 node = next(named, host)
                 job_runs = [replace(logged.run, node=node) for logged in runs.for_line(line)]
                 observations.append(replace(_build_observation(subject, log, job_runs), node=node))
@@ -79,10 +70,12 @@ class CronDriver(SchedulerDriver):
 
 def _imported_line(subject: MigratingJob, timezone: str) -> CronLine:
     counterpart = subject.counterpart
-    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, imported_cron_kind(subject))
+    return CronLine(
+        counterpart.user, counterpart.name, counterpart.schedule, timezone, crontabs.imported_cron_kind(subject)
+    )
 
 
-def _build_observation(subject: MigratingJob, log: CronLog, runs: Sequence[OldRun]) -> Observation:
+def _build_observation(subject: MigratingJob, log: logs.CronLog, runs: Sequence[OldRun]) -> Observation:
     since = max(subject.since, log.since)
     until = max(since, log.until)
     return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
@@ -94,7 +87,7 @@ class _LocalCron:
     def __init__(self, root: Path, now: TimeNs, subjects: Sequence[MigratingJob]) -> None:
         self._root = root
         self._now = now
-        self.crontabs = MachineCrontabs(root, subjects)
+        self.crontabs = crontabs.MachineCrontabs(root, subjects)
 
     # ---- Past runs.
 
@@ -123,7 +116,7 @@ class _LocalCron:
         if observable := [subject for subject in subjects if subject.job.name in job_lines]:
             try:
                 log = self._read_log(min(subject.since for subject in observable))
-            except CronLogError as error:
+            except logs.CronLogError as error:
                 results |= {name: Observation(name, problem=str(error)) for name in job_lines}
             else:
                 runs = LoggedRuns(log.events, [*lines.values()])
@@ -131,23 +124,23 @@ class _LocalCron:
                     results[subject.job.name] = self._observe_job(subject, job_lines[subject.job.name], log, runs)
         return [results[subject.job.name] for subject in subjects]
 
-    def _read_log(self, since: TimeNs) -> CronLog:
-        log = read_machine_log(self._root, get_zone(self.crontabs.timezone), since, self._now)
+    def _read_log(self, since: TimeNs) -> logs.CronLog:
+        log = logs.read_machine_log(self._root, get_zone(self.crontabs.timezone), since, self._now)
         return log._replace(until=self._now - _LOG_LAG_NS)
 
-    def _find_line(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> LocatedLine | None:
+    def _find_line(self, subject: MigratingJob, all_subjects: Sequence[MigratingJob]) -> crontabs.LocatedLine | None:
         """Return the job's line, also if its time has changed. Raises CrontabUnreadableError."""
         lines = self.crontabs.read_source_crontab(subject)
         same = (line for line in lines if line.has_same_command(subject.counterpart) and not line.entry.cut_over_job)
         rescheduled = (line for line in same if not any(line.matches(other.counterpart) for other in all_subjects))
-        return find_job_line(subject, lines) or next(rescheduled, None)
+        return crontabs.find_job_line(subject, lines) or next(rescheduled, None)
 
-    def _observe_job(self, subject: MigratingJob, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
+    def _observe_job(self, subject: MigratingJob, line: CronLine, log: logs.CronLog, runs: LoggedRuns) -> Observation:
         # After cron's newest line, only the next one shows that the log still works.
         unlogged = line.next_fire(max(log.last_start, log.since, subject.since))
         if unlogged is not None and unlogged <= self._now - _MAX_LOG_SILENCE_NS:
             problem = f"{log.name} has no run of cron after {format_rfc3339(log.last_start // SECOND * SECOND)}"
-            return Observation(subject.job.name, problem=f"{problem}: {LOGGING_HINT}")
+            return Observation(subject.job.name, problem=f"{problem}: {logs.LOGGING_HINT}")
         if unlogged is not None:
             log = log._replace(until=min(log.until, unlogged - 1))
         job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.for_line(line)]
@@ -155,11 +148,11 @@ class _LocalCron:
 
     # ---- Runs in flight.
 
-    def in_flight(self, subject: MigratingJob, located: LocatedLine) -> str:
+    def in_flight(self, subject: MigratingJob, located: crontabs.LocatedLine) -> str:
         """Return why a job whose runs must not overlap may still be running under cron, or ""."""
         if subject.job.may_overlap or not self._running_commands:
             return ""
-        if isinstance(self._recent_log, CronLogError) or located.entry.line.startswith("-"):
+        if isinstance(self._recent_log, logs.CronLogError) or located.entry.line.startswith("-"):
             return f"cron is running process {min(self._running_commands)}, and no log says whether it is this job's"
         runs = LoggedRuns(self._recent_log.events, [line.line for line in self.crontabs.loaded_lines()])
         running = [pid for run, pid in runs.for_line(located.line) if self._is_running(run, pid)]
@@ -169,10 +162,10 @@ class _LocalCron:
         return run.finished is None and pid in self._running_commands
 
     @cached_property
-    def _recent_log(self) -> CronLog | CronLogError:
+    def _recent_log(self) -> logs.CronLog | logs.CronLogError:
         try:
             return self._read_log(min(self._running_commands.values()) - MINUTE)
-        except CronLogError as error:
+        except logs.CronLogError as error:
             return error
 
     @cached_property
@@ -181,11 +174,8 @@ class _LocalCron:
         alive = [process for process in list_processes() if process.alive]
         crons = {process.pid for process in alive if _is_cron(process.pid)}
         boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-        return {
-            process.pid: boot + process.ticks * SECOND // os.sysconf("SC_CLK_TCK")
-            for process in alive
-            if process.parent in crons and process.pid not in crons
-        }
+        commands = (process for process in alive if process.parent in crons and process.pid not in crons)
+        return {process.pid: boot + process.ticks * SECOND // os.sysconf("SC_CLK_TCK") for process in commands}
 
 
 def _is_cron(pid: int) -> bool:

@@ -8,6 +8,7 @@ import re
 import shutil
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cache
 from itertools import islice
@@ -17,14 +18,9 @@ from typing import Final, NamedTuple
 from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN
 from dkronpy.features.migration.importer.lines import INVALID_CHAR_PATTERN
 from dkronpy.features.migration.model.migration import CronKind
+from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.importer import CRON_PATH, Crontab
 from dkronpy.features.migration.sources.cron.kinds import detect_cron_from_text, detect_installed_cron
-from dkronpy.features.migration.sources.cron.lines import (
-    CrontabEntry,
-    count_extra_time_fields,
-    parse_entries,
-    split_line,
-)
 from dkronpy.features.migration.sources.cron.names import INTERPRETER_PATTERN
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, parse_times
 from dkronpy.util.files.text import STANDARD_INPUT
@@ -48,7 +44,8 @@ _SERVICE_USER_PATTERN: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(
 """Users that often run jobs."""
 
 
-class MachineProbes(NamedTuple):
+@dataclass(frozen=True)
+class MachineProbes:
     """Functions that check what exists on a crontab's machine. `is_program` takes a word and the PATH."""
 
     is_program: Callable[[str, str], bool]
@@ -58,10 +55,8 @@ class MachineProbes(NamedTuple):
 
 @cache
 def _is_program(word: str, path: str) -> bool:
-    return (
-        bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or INTERPRETER_PATTERN.fullmatch(word))
-        or shutil.which(word, path=path) is not None
-    )
+    is_known = bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or INTERPRETER_PATTERN.fullmatch(word))
+    return is_known or shutil.which(word, path=path) is not None
 
 
 @cache
@@ -73,20 +68,12 @@ def _is_account(word: str) -> bool:
     return True
 
 
-def _is_usual_program(word: str, _path: str) -> bool:
-    return bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or _LAUNCHER_PATTERN.fullmatch(word))
-
-
-def _is_usual_account(word: str) -> bool:
-    return bool(_SERVICE_USER_PATTERN.fullmatch(word))
-
-
-def _is_usual_file(name: str) -> bool:
-    return name in ("/", ".", "..")
-
-
 _LOCAL_PROBES: Final = MachineProbes(_is_program, _is_account, os.path.exists)
-UNKNOWN_MACHINE: Final = MachineProbes(_is_usual_program, _is_usual_account, _is_usual_file)
+UNKNOWN_MACHINE: Final = MachineProbes(
+    is_program=lambda word, _path: bool(SHELL_BUILTIN_PATTERN.fullmatch(word) or _LAUNCHER_PATTERN.fullmatch(word)),
+    is_account=lambda word: bool(_SERVICE_USER_PATTERN.fullmatch(word)),
+    has_file=lambda name: name in ("/", ".", ".."),
+)
 """Probes for a crontab from another machine. They only know common names, and never inspect this machine."""
 
 
@@ -101,14 +88,14 @@ class _IsUser(Enum):
 
 def is_script(text: str) -> bool:
     """Whether a text is a script. A crontab can begin with `#!`, too."""
-    return text.startswith("#!") and not any(map(_has_time, parse_entries(text)))
+    return text.startswith("#!") and not any(map(_has_time, cron_lines.parse_entries(text)))
 
 
 def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
     """Whether the lines name users before their commands. Raises ValueError if that is unclear."""
     votes: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
-    for entry in filter(_has_time, islice(parse_entries(text), _MAX_SAMPLED_LINES)):
-        if words := split_line(entry.line, 1)[1:]:
+    for entry in filter(_has_time, islice(cron_lines.parse_entries(text), _MAX_SAMPLED_LINES)):
+        if words := cron_lines.split_line(entry.line, 1)[1:]:
             word = words[0]
             rest = " ".join(words[1:])
             if not INVALID_CHAR_PATTERN.search(word):
@@ -132,14 +119,14 @@ def has_user_column(text: str, machine: MachineProbes = _LOCAL_PROBES) -> bool:
     raise ValueError(f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}")
 
 
-def _has_time(entry: CrontabEntry) -> bool:
-    time, *rest = split_line(entry.line, 0)
+def _has_time(entry: cron_lines.CrontabEntry) -> bool:
+    time, *rest = cron_lines.split_line(entry.line, 0)
     try:
         if time != REBOOT_SCHEDULE:
             parse_times(time)
     except ValueError:
         return False
-    return not count_extra_time_fields("".join(rest))
+    return not cron_lines.count_extra_time_fields("".join(rest))
 
 
 def _guess_is_user(word: str, rest: str, path: str, machine: MachineProbes) -> _IsUser:
@@ -167,9 +154,8 @@ def _guess_is_user(word: str, rest: str, path: str, machine: MachineProbes) -> _
 
 SYSTEM_CRONTAB_PATHS: Final = (Path("/etc/crontab"), Path("/etc/cron.d"))
 """The system's crontab, and the directory with more of them. Their lines name users."""
-SPOOL_DIRS: Final = tuple(
-    map(Path, ("/var/spool/cron", "/var/spool/cron/crontabs", "/var/spool/cron/tabs", "/etc/crontabs"))
-)
+_SPOOL_ROOT: Final = Path("/var/spool/cron")
+SPOOL_DIRS: Final = (_SPOOL_ROOT, _SPOOL_ROOT / "crontabs", _SPOOL_ROOT / "tabs", Path("/etc/crontabs"))
 """Where cron keeps the crontabs of users, each under the user's name."""
 _ROOT: Final = Path("/")
 _DEBIAN_VERSION_FILE: Final = Path("/etc/debian_version")

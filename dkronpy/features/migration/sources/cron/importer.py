@@ -17,19 +17,7 @@ from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import ImportedJob, JobDraft, build_shell_config, encode_payload
 from dkronpy.features.migration.importer.lines import check_text
 from dkronpy.features.migration.model.migration import Counterpart, CronKind, OldScheduler
-from dkronpy.features.migration.sources.cron.lines import (
-    RECORD_PREFIX_PATTERN,
-    CrontabEntry,
-    count_extra_time_fields,
-    is_unfinished,
-    parse_command_and_stdin,
-    parse_entries,
-    parse_user_name,
-    sanitize_comment,
-    split_command,
-    split_line,
-    strip_record_prefix,
-)
+from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.names import suggest_names
 from dkronpy.features.migration.sources.cron.times import REBOOT_SCHEDULE, cron_fires, parse_times
 
@@ -50,9 +38,7 @@ _USER_WITHOUT_HOME: Final = "nobody"
 _VARIABLE_NAME_PATTERN: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _USER_PATTERN: Final = re.compile(r"\w[\w.@\\-]*\$?")
 _ASSIGNMENT_PATTERN: Final = re.compile(r"""\s*["']?[A-Za-z_]\w*["']?\s*=""", re.ASCII)
-_MAIL_VARIABLES: Final = frozenset(
-    {"MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER"}
-)
+_MAIL_VARIABLES: Final = ("MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER")
 _CRON_VARIABLES: Final = frozenset({*_MAIL_VARIABLES, "CRON_TZ", "RANDOM_DELAY", "SHELL", "LOGNAME", "USER"})
 """Variables that configure cron, or that cron sets itself."""
 
@@ -89,7 +75,7 @@ def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[Importe
 
 def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
     last = crontab.text.count("\n") + 1  # Vixie's cron ignores a line that has no end
-    for entry in parse_entries(crontab.text, crontab.cron):
+    for entry in cron_lines.parse_entries(crontab.text, crontab.cron):
         draft = JobDraft("", "cron", f"{crontab.name}, line {entry.number}", base_name=f"line-{entry.number}")
         if name := crontab.names.get(entry.number) or re.sub("-+", "-", replace_invalid_chars(entry.name)).strip("-"):
             draft.base_name = name
@@ -106,19 +92,19 @@ def _convert_crontab(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
         yield draft
 
 
-def _convert_line(entry: CrontabEntry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
+def _convert_line(entry: cron_lines.CrontabEntry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
     if _ASSIGNMENT_PATTERN.match(entry.line):
         raise ValueError("cron ignores this variable: remove what follows the closing quote, or close the quote")
-    draft.schedule, *words = split_line(entry.line, int(crontab.system))
+    draft.schedule, *words = cron_lines.split_line(entry.line, int(crontab.system))
     if len(words) <= int(crontab.system):
         fields = "a name" if draft.schedule.startswith("@") else "five fields"
         raise ValueError(f"the line needs {fields}{', a user' if crontab.system else ''} and a command")
-    user = parse_user_name(words[0] if crontab.system else crontab.user)
-    raw_command = sanitize_comment(words[-1])
+    user = cron_lines.parse_user_name(words[0] if crontab.system else crontab.user)
+    raw_command = cron_lines.sanitize_comment(words[-1])
     text = _without_options(raw_command, draft)
-    command, stdin = parse_command_and_stdin(text, crontab.cron)
-    draft.command = strip_record_prefix(command)
-    if recorded := RECORD_PREFIX_PATTERN.match(command):
+    command, stdin = cron_lines.parse_command_and_stdin(text, crontab.cron)
+    draft.command = cron_lines.strip_record_prefix(command)
+    if recorded := cron_lines.RECORD_PREFIX_PATTERN.match(command):
         draft.base_name = recorded[1].removeprefix(replace_invalid_chars(prefix))
         draft.is_name_chosen = True
     if not draft.command and crontab.cron is CronKind.BUSYBOX:
@@ -135,42 +121,38 @@ def _convert_line(entry: CrontabEntry, crontab: Crontab, prefix: str, draft: Job
     _set_schedule(draft, entry.env, crontab.cron)
     _set_command(draft, stdin, user, entry.env, crontab.cron)
     if draft.schedule != REBOOT_SCHEDULE:  # an @reboot line has no times to compare, so it stays with cron
-        draft.counterpart = Counterpart(
-            OldScheduler.CRON, raw_command, crontab.path, user or crontab.owner, draft.schedule
-        )
+        owner = user or crontab.owner
+        draft.counterpart = Counterpart(OldScheduler.CRON, raw_command, crontab.path, owner, draft.schedule)
 
 
 def _apply_vixie_rules(draft: JobDraft, text: str, cron_hint: str) -> None:
     """Note the peculiarities of Vixie's cron. A `cron_hint` means that this kind is only a guess. Raises ValueError."""
-    command, rest = split_command(text)
-    if rest and is_unfinished(command):
+    command, rest = cron_lines.split_command(text)
+    if rest and cron_lines.is_unfinished(command):
         if cron_hint:
-            raise ValueError(
-                f"only BusyBox's crond passes % on; others end the command at {command[-30:]!r}: {cron_hint}"
-            )
+            message = f"only BusyBox's crond passes % on; others end the command at {command[-30:]!r}: {cron_hint}"
+            raise ValueError(message)
         draft.add_change(ChangeKind.MEANING, r"% ends the command too early, as in cron: write \% in the crontab")
     if r"\\" in draft.command:
         text = r"the command contains \\: cronie passes on both backslashes, as here, but Debian's cron only one"
         draft.add_change(ChangeKind.MEANING, text)
 
 
-def _apply_busybox_rules(draft: JobDraft, entry: CrontabEntry, text: str) -> None:
+def _apply_busybox_rules(draft: JobDraft, entry: cron_lines.CrontabEntry, text: str) -> None:
     """Apply and note the peculiarities of BusyBox's crond. Raises ValueError for a line that it doesn't run."""
     if entry.line.startswith("-") or text.startswith("-"):
         raise ValueError("BusyBox's crond can't run a line with - before its time or its command: remove the option")
-    command, rest = split_command(text, CronKind.BUSYBOX)
-    if rest and (is_unfinished(command) or not command[-1].isspace()):
-        draft.add_change(
-            ChangeKind.MEANING, f"BusyBox's crond ends the command at #, so {rest[:40]!r} is left out here, too"
-        )
+    command, rest = cron_lines.split_command(text, CronKind.BUSYBOX)
+    if rest and (cron_lines.is_unfinished(command) or not command[-1].isspace()):
+        note = f"BusyBox's crond ends the command at #, so {rest[:40]!r} is left out here, too"
+        draft.add_change(ChangeKind.MEANING, note)
     if entry.ignored:
         names = ascii(", ".join(entry.ignored))[1:-1]
         draft.add_change(ChangeKind.LEFT_OUT, f"BusyBox's crond ignores {names} in a crontab, and so does the job")
     if "PATH" in entry.env:
         draft.add_change(ChangeKind.MEANING, "the job has the crontab's PATH, which older versions of BusyBox ignore")
-    draft.add_change(
-        ChangeKind.MEANING, "BusyBox's crond passed its own environment on: add what the job needs to its env"
-    )
+    note = "BusyBox's crond passed its own environment on: add what the job needs to its env"
+    draft.add_change(ChangeKind.MEANING, note)
     draft.document["concurrency"] = "forbid"  # crond skips a fire while the line's command is running
     draft.suggested_fields = ("concurrency",)
 
@@ -188,11 +170,10 @@ def _without_options(text: str, draft: JobDraft) -> str:
 
 def _check_field_count(text: str) -> None:
     """Raise ValueError if more time fields follow the first five."""
-    if more := count_extra_time_fields(text):
+    if more := cron_lines.count_extra_time_fields(text):
         fix = "the seconds at the start and the year at the end" if more == 2 else "the seconds or the year"
-        raise ValueError(
-            f"the line has {5 + more} time fields, but cron has five, which begin with minutes: remove {fix}"
-        )
+        message = f"the line has {5 + more} time fields, but cron has five, which begin with minutes: remove {fix}"
+        raise ValueError(message)
 
 
 def _set_schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
@@ -210,29 +191,23 @@ def _set_schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
         draft.add_change(ChangeKind.ZONE, "it has no time zone: cron used its machine's, and here it uses the server's")
     if draft.schedule == REBOOT_SCHEDULE:
         draft.document["schedule"] = "@manually"
-        draft.add_change(
-            ChangeKind.NO_TIMES,
-            "@reboot ran when the machine started, which has no equivalent here: it becomes @manually",
-        )
+        note = "@reboot ran when the machine started, which has no equivalent here: it becomes @manually"
+        draft.add_change(ChangeKind.NO_TIMES, note)
         return
     times = parse_times(draft.schedule, cron)
     draft.document["schedule"] = times.schedule
     for text in times.rewritten:
         draft.add_change(ChangeKind.FIELDS, text)
     if times.is_random:
-        draft.add_change(
-            ChangeKind.CHANCE,
-            f"{draft.schedule!r} changed whenever cron read it; here the time is derived from the job's name",
-        )
+        note = f"{draft.schedule!r} changed whenever cron read it; here the time is derived from the job's name"
+        draft.add_change(ChangeKind.CHANCE, note)
     delay = env.get("RANDOM_DELAY") or "0"
     if not delay.isascii() or not delay.isdigit():
         raise ValueError(f"RANDOM_DELAY: {delay!r} is not a number of minutes")
     if int(delay):
         draft.document["spread"] = f"{int(delay)}m"
-        draft.add_change(
-            ChangeKind.CHANCE,
-            f"RANDOM_DELAY={delay}: the delay changed when cron started; here it is derived from the job's name",
-        )
+        note = f"RANDOM_DELAY={delay}: the delay changed when cron started; here it is derived from the job's name"
+        draft.add_change(ChangeKind.CHANCE, note)
     if not times.is_random and not int(delay):
         draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone(), cron=cron)
 
@@ -243,9 +218,8 @@ def _set_command(draft: JobDraft, stdin: str, user: str, env: dict[str, str], cr
     variables = {"PATH": CRON_PATH, "SHELL": shell}
     for name, value in env.items():
         if not _VARIABLE_NAME_PATTERN.fullmatch(name):
-            draft.add_change(
-                ChangeKind.LEFT_OUT, f"the variable {name[:40]!r} is left out: a shell can't read such a name"
-            )
+            note = f"the variable {name[:40]!r} is left out: a shell can't read such a name"
+            draft.add_change(ChangeKind.LEFT_OUT, note)
             continue
         if name not in _CRON_VARIABLES:
             variables[name] = value
@@ -281,11 +255,8 @@ def _former_config(config: Json, *, has_default_path: bool) -> Json:
     command = config["command"]
     if command.startswith("cd /\n"):
         command = command.replace("cd /\n", f"cd ~{_USER_WITHOUT_HOME} || exit 1\n", 1)
-    return {
-        **config,
-        "command": command,
-        "env": config["env"].replace(CRON_PATH, _FORMER_PATH, 1) if has_default_path else config["env"],
-    }
+    env = config["env"].replace(CRON_PATH, _FORMER_PATH, 1) if has_default_path else config["env"]
+    return {**config, "command": command, "env": env}
 
 
 def _set_recipients(draft: JobDraft, mailto: str) -> None:
@@ -296,9 +267,8 @@ def _set_recipients(draft: JobDraft, mailto: str) -> None:
         text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
         draft.add_change(ChangeKind.MEANING, text)
     elif fields:
-        draft.add_change(
-            ChangeKind.MEANING, "MAILTO is empty, so nobody is notified if the job fails: change notify if that matters"
-        )
+        note = "MAILTO is empty, so nobody is notified if the job fails: change notify if that matters"
+        draft.add_change(ChangeKind.MEANING, note)
     else:
         text = f"cron mailed the output to {mailto} on its machine; here it is stored"
         draft.add_change(ChangeKind.LEFT_OUT, f"{text}, and the default channels are notified if the job fails")

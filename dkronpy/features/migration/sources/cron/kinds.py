@@ -7,13 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.features.migration.model.migration import CronKind
-from dkronpy.features.migration.sources.cron.lines import (
-    CrontabEntry,
-    find_shell_comment,
-    parse_entries,
-    split_command,
-    split_line,
-)
+from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.times import parse_times
 
 _PROGRAM_DIRS: Final = ("usr/sbin", "sbin", "usr/bin", "bin")
@@ -44,16 +38,16 @@ def detect_cron_from_text(text: str, *, system: bool) -> CronKind | None:
 def describe_ambiguous_line(text: str) -> str:
     """Return the first line of a user's crontab that may be meant for either kind of cron, with both meanings; empty
     if there is none."""
-    for entry in parse_entries(text):
+    for entry in cron_lines.parse_entries(text):
         if meaning := _describe_ambiguity(entry):
             return f"line {entry.number}: {meaning}"
     return ""
 
 
-def _describe_ambiguity(entry: CrontabEntry) -> str:
-    time, *words = split_line(entry.line, 0)
+def _describe_ambiguity(entry: cron_lines.CrontabEntry) -> str:
+    time, *words = cron_lines.split_line(entry.line, 0)
     command = "".join(words)
-    if split_command(command.removesuffix(find_shell_comment(command)))[1]:
+    if cron_lines.split_command(command.removesuffix(cron_lines.find_shell_comment(command)))[1]:
         return "BusyBox's crond passes % on, but other crons end the command there"
     if command.endswith("\\"):
         return "BusyBox's crond joins it with the next line, but other crons don't"

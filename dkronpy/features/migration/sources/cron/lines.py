@@ -1,7 +1,7 @@
 """Splits a crontab into lines, and a line into its parts, as each kind of cron does.
 
-For Vixie's cron, `%` ends the command and begins its standard input. BusyBox's crond passes it on. It ends a line at
-`#`, joins it with the next after a backslash, and knows hardly any variables."""
+For Vixie's cron, `%` ends the command and begins its standard input. BusyBox's crond treats `%` as plain text, ends a
+line at `#`, joins a line with the next after a backslash, and knows hardly any variables."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def _join_continued_lines(text: str) -> Iterator[tuple[int, str]]:
     joined = ""
     first = 0
     for number, line in enumerate([*text.split("\n"), ""], 1):
-        joined = joined + line.removesuffix("\\")
+        joined += line.removesuffix("\\")
         first = first or number
         if not line.endswith("\\"):
             yield first, joined

@@ -52,14 +52,12 @@ def _parse_event(time: TimeNs, host: str, pid: str | None, message: str) -> Cron
         kind = CronEventKind.START if run.groupdict().get("kind", "CMD") == "CMD" else CronEventKind.END
         return CronEvent(time, host, kind, int(run["pid"] or pid or 0), run["user"], run["command"])
     if failed := _FAILURE_PATTERN.match(message):
-        return CronEvent(
-            time, host, CronEventKind.FAILURE, int(failed[1]), exit_code=int(failed[2]) if failed[2] else None
-        )
+        exit_code = int(failed[2]) if failed[2] else None
+        return CronEvent(time, host, CronEventKind.FAILURE, int(failed[1]), exit_code=exit_code)
     return None
 
 
 def parse_journal_events(entries: Iterable[JournalEntry]) -> Iterator[CronEvent]:
-    """Yield the events among entries of the journal."""
     for time, fields in entries:
         if "cron" in fields.get("SYSLOG_IDENTIFIER", "").lower():
             pid = fields.get("SYSLOG_PID") or fields.get("_PID", "")

@@ -16,15 +16,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.schedule.zones import Zone
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
-from dkronpy.features.migration.sources.cron.log_lines import (
-    RUN_LINE_PATTERN,
-    CronEvent,
-    CronEventKind,
-    LogTimestamp,
-    parse_journal_events,
-    parse_syslog_events,
-    parse_timestamp,
-)
+from dkronpy.features.migration.sources.cron import log_lines
 from dkronpy.features.migration.sources.journal import JournalError, journal_start, parse_journal, read_journal
 
 _LOG_FILES: Final = ("var/log/cron", "var/log/cron.log", "var/log/syslog", "var/log/messages")
@@ -52,12 +44,12 @@ class CronLog(NamedTuple):
     name: str
     since: TimeNs
     until: TimeNs
-    events: Sequence[CronEvent]
+    events: Sequence[log_lines.CronEvent]
 
     @property
     def last_start(self) -> TimeNs:
         """When cron last started something; 0 if never."""
-        return next((event.time for event in reversed(self.events) if event.kind is CronEventKind.START), 0)
+        return next((event.time for event in reversed(self.events) if event.kind is log_lines.CronEventKind.START), 0)
 
 
 # ---- This machine's records.
@@ -89,7 +81,7 @@ def read_machine_log(root: Path, zone: Zone, since: TimeNs, now: TimeNs) -> Cron
 
 
 def _read_journal_log(since: TimeNs, now: TimeNs) -> CronLog:
-    events: list[CronEvent] = []
+    events: list[log_lines.CronEvent] = []
     deadline = time.monotonic() + _READ_TIMEOUT_SECONDS
     started = False
     try:
@@ -101,9 +93,9 @@ def _read_journal_log(since: TimeNs, now: TimeNs) -> CronLog:
                 if (entry.time <= since and (started or count > 1000)) or time.monotonic() > deadline:
                     begin = entry.time
                     break
-                for event in parse_journal_events([entry]):
+                for event in log_lines.parse_journal_events([entry]):
                     events.append(event)
-                    started |= event.kind is CronEventKind.START
+                    started |= event.kind is log_lines.CronEventKind.START
     except JournalError as error:
         raise CronLogError(str(error)) from error
     return CronLog("the journal", begin, now, sorted(events, key=lambda event: event.time))
@@ -138,9 +130,8 @@ def _list_log_files(path: Path) -> list[_CronLogFile]:
     candidates = path.parent.glob(f"{path.name}*")
     paths = {file for file in candidates if _ROTATION_SUFFIX_PATTERN.fullmatch(file.name, len(path.name))}
     # While a file is being compressed, it exists twice, and the .gz is incomplete.
-    complete = (
-        file for file in paths if file.is_file() and not (file.suffix == ".gz" and file.with_suffix("") in paths)
-    )
+    incomplete = {file for file in paths if file.suffix == ".gz" and file.with_suffix("") in paths}
+    complete = filter(Path.is_file, paths - incomplete)
     files = [_CronLogFile((stat := file.stat()).st_mtime_ns, file, stat.st_ino, stat.st_size) for file in complete]
     return sorted(files, key=lambda file: (file.path != path, -file.written, file.path))
 
@@ -168,8 +159,8 @@ def _read_backwards(files: Sequence[_CronLogFile], zone: Zone, since: TimeNs, no
     return CronLog("", begin - 1, now, _parse_blocks(parts, zone, now))
 
 
-def _parse_blocks(parts: Sequence[Sequence[str]], zone: Zone, now: TimeNs) -> list[CronEvent]:
-    return parse_syslog_events((line for part in reversed(parts) for line in part), zone, now)
+def _parse_blocks(parts: Sequence[Sequence[str]], zone: Zone, now: TimeNs) -> list[log_lines.CronEvent]:
+    return log_lines.parse_syslog_events((line for part in reversed(parts) for line in part), zone, now)
 
 
 def _read_blocks(path: Path) -> Iterator[bytes]:
@@ -187,7 +178,8 @@ def _read_blocks(path: Path) -> Iterator[bytes]:
             data = file.read(end - start) + rest
             # The file's last line may be half written.
             if last:
-                data, last = data[: data.rfind(b"\n") + 1], b"\n" not in data
+                last = b"\n" not in data
+                data = data[: data.rfind(b"\n") + 1]
             rest, _, block = data.partition(b"\n") if start else (b"", b"", data)
             rest = rest[:_BLOCK_BYTES] + b"\n"
             end = start
@@ -204,19 +196,20 @@ def _read_compressed(path: Path) -> bytes:
 
 
 def _find_run_lines(block: bytes) -> list[str]:
-    starts = dict.fromkeys(block.rfind(b"\n", 0, match.start()) + 1 for match in RUN_LINE_PATTERN.finditer(block))
+    starts = dict.fromkeys(
+        block.rfind(b"\n", 0, match.start()) + 1 for match in log_lines.RUN_LINE_PATTERN.finditer(block)
+    )
     lines = (block[start : end if (end := block.find(b"\n", start)) >= 0 else None] for start in starts)
-    return [
-        line.lstrip(b"\0").decode(errors="replace") for line in lines if b"cron" in line.lower() or b".scope" in line
-    ]
+    from_cron = (line for line in lines if b"cron" in line.lower() or b".scope" in line)
+    return [line.lstrip(b"\0").decode(errors="replace") for line in from_cron]
 
 
-def _first_stamp(block: bytes, zone: Zone, now: TimeNs) -> LogTimestamp | None:
+def _first_stamp(block: bytes, zone: Zone, now: TimeNs) -> log_lines.LogTimestamp | None:
     lines = block[:4096].decode(errors="replace").split("\n")
-    return next(filter(None, (parse_timestamp(line, zone, now) for line in lines)), None)
+    return next(filter(None, (log_lines.parse_timestamp(line, zone, now) for line in lines)), None)
 
 
-def _local_events(events: Sequence[CronEvent]) -> Sequence[CronEvent]:
+def _local_events(events: Sequence[log_lines.CronEvent]) -> Sequence[log_lines.CronEvent]:
     """Leave out the events of other machines that log to this one."""
     hosts = {"", "localhost", short_host_name(socket.gethostname())}
     if len({event.host for event in events}) == 1:
@@ -225,7 +218,6 @@ def _local_events(events: Sequence[CronEvent]) -> Sequence[CronEvent]:
 
 
 def short_host_name(host: str) -> str:
-    """Return a machine's name without its domain."""
     return host.partition(".")[0].lower()
 
 
@@ -236,17 +228,17 @@ def parse_copied_logs(data: bytes, zone: Zone, now: TimeNs) -> dict[str, CronLog
     """Return the log of each machine in a file. Raises ValueError if it has no run of cron."""
     if re.match(rb"\s*(?:-- .*\n)?\x1e?\{", data):
         entries = [*parse_journal(data.split(b"\n"))]
-        events = sorted(parse_journal_events(entries), key=lambda event: event.time)
+        events = sorted(log_lines.parse_journal_events(entries), key=lambda event: event.time)
         times = [entry.time for entry in entries]
     else:
-        events = parse_syslog_events(_find_run_lines(data), zone, now)
+        events = log_lines.parse_syslog_events(_find_run_lines(data), zone, now)
         last = b"\n".join(reversed(data[-4096:].split(b"\n")[1:]))
         times = [stamp.late for stamp in (_first_stamp(data, zone, now),) if stamp]
         times += [stamp.early for stamp in (_first_stamp(last, zone, now),) if stamp]
-    hosts: defaultdict[str, list[CronEvent]] = defaultdict(list)
+    hosts: defaultdict[str, list[log_lines.CronEvent]] = defaultdict(list)
     for event in events:
         hosts[event.host].append(event)
-    if not any(event.kind is CronEventKind.START for event in events):
+    if not any(event.kind is log_lines.CronEventKind.START for event in events):
         raise ValueError(
             "it has no run of cron: give a syslog file, such as /var/log/syslog or /var/log/cron, or the output of"
             " `journalctl -o json -t CRON -t CROND`"

@@ -5,17 +5,18 @@ Job names are generated, so without this step a new line or a new release could 
 from __future__ import annotations
 
 import base64
-import dataclasses
 import re
 import shlex
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.names import UniqueNameGenerator, is_numbered_variant, replace_invalid_chars, to_job_name
 from dkronpy.core.values.fields import MAX_TEXT_CHARS
-from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.imported_job import ImportedJob, program_name, with_name
 from dkronpy.features.migration.sources.cron.names import summarize_command
 from dkronpy.util.files.text import STANDARD_INPUT
@@ -64,7 +65,8 @@ class _ImportedLine(NamedTuple):
         return same_file or not self.user or not old.user or self.user == old.user
 
 
-class _LineMatchRule(NamedTuple):
+@dataclass(frozen=True)
+class _LineMatchRule:
     """A line matches a job if the fields named in `common` are equal, and `condition` accepts its index and the job."""
 
     common: str
@@ -73,33 +75,24 @@ class _LineMatchRule(NamedTuple):
 
 def _other_cron_rule(lines: Mapping[int, _ImportedLine], common: str) -> _LineMatchRule:
     """Return the rule for a line that was first imported for another kind of cron, which ends commands elsewhere."""
-
-    def is_other_cron(index: int, old: _ImportedLine) -> bool:
-        return lines[index].cron != old.cron
-
-    return _LineMatchRule(f"start {common}", is_other_cron)
+    return _LineMatchRule(f"start {common}", lambda index, old: lines[index].cron != old.cron)
 
 
-def _build_rules(
-    jobs: Sequence[ImportedJob], lines: Mapping[int, _ImportedLine], prefix: str
-) -> tuple[_LineMatchRule, ...]:
+def _build_rules(jobs: Sequence[ImportedJob], lines: Mapping[int, _ImportedLine], prefix: str) -> list[_LineMatchRule]:
     """Return the matching rules, from the most to the least certain."""
-
-    def has_chosen_name(index: int, _old: _ImportedLine) -> bool:
-        return jobs[index].is_name_chosen
 
     def has_related_name(index: int, old: _ImportedLine) -> bool:
         return _may_be_named(jobs[index], old, prefix)
 
-    return (
+    return [
         _LineMatchRule("command stdin user tags when"),
         _LineMatchRule("command stdin user tags"),
         _other_cron_rule(lines, "file tags when"),
         _other_cron_rule(lines, "file tags"),
-        _LineMatchRule("name file tags", has_chosen_name),
+        _LineMatchRule("name file tags", lambda index, _old: jobs[index].is_name_chosen),
         _LineMatchRule("command stdin", has_related_name),
         _LineMatchRule("place tags", has_related_name),
-    )
+    ]
 
 
 def _may_be_named(job: ImportedJob, old: _ImportedLine, prefix: str) -> bool:
@@ -108,10 +101,8 @@ def _may_be_named(job: ImportedJob, old: _ImportedLine, prefix: str) -> bool:
     if any(is_numbered_variant(old.name, to_job_name(prefix + base_name)) for base_name in base_names):
         return True
     work = summarize_command(job.command).name
-    return (
-        f"{old.name}-".startswith(f"{replace_invalid_chars(prefix)}{work}-")
-        and summarize_command(old.command).name == work
-    )
+    is_named_after_work = f"{old.name}-".startswith(f"{replace_invalid_chars(prefix)}{work}-")
+    return is_named_after_work and summarize_command(old.command).name == work
 
 
 def match_jobs(
@@ -120,9 +111,8 @@ def match_jobs(
     """Return the jobs of crontabs under the names that they have on the server, and the server's jobs that the crontabs
     no longer have. `stored` are all jobs on the server."""
     prefix = replace_invalid_chars(scope.prefix)
-    old_lines = [
-        line for job in stored if job["name"].startswith(prefix) and (line := _line_from_job(job, job["name"]))
-    ]
+    candidates = (job for job in stored if job["name"].startswith(prefix))
+    old_lines = [line for job in candidates if (line := _line_from_job(job, job["name"]))]
     if not old_lines:
         return [*jobs], []
     lines = {index: line for index, job in enumerate(jobs) if (line := _line_from_job(job.document, job.name))}
@@ -146,7 +136,7 @@ def match_jobs(
 def _with_name(job: ImportedJob, name: str) -> ImportedJob:
     if job.is_name_chosen and name != job.name and not job.problem:
         text = f"it is not called {job.name}, because an import renames no job: delete the old one first"
-        job = dataclasses.replace(job, changes=(*job.changes, ImportChange(ChangeKind.NAME, text)))
+        job = job.with_change(ChangeKind.NAME, text)
     return with_name(job, name)
 
 
@@ -164,14 +154,14 @@ def _pair_lines(
 ) -> tuple[dict[int, str], list[_ImportedLine]]:
     """Return the name of the known job for each line that has one, and the jobs that are left."""
     names: dict[int, str] = {}
-    for fields, condition in rules:
-        common = attrgetter(*fields.split())
+    for rule in rules:
+        common = attrgetter(*rule.common.split())
         jobs: defaultdict[Hashable, deque[_ImportedLine]] = defaultdict(deque)
         for line in old_lines:
             jobs[common(line)].append(line)
         for index, line in lines.items():
             same = jobs.get(common(line), ()) if index not in names else ()
-            matches = (old for old in same if line.may_be(old) and (not condition or condition(index, old)))
+            matches = (old for old in same if line.may_be(old) and (not rule.condition or rule.condition(index, old)))
             if old := next(matches, None):
                 jobs[common(line)].remove(old)
                 names[index] = old.name
@@ -203,10 +193,8 @@ def _original_command(script: str) -> str:
     """Return the command as the crontab had it. Jobs that release 0.1 imported only have the script."""
     script = _CD_LINE_PATTERN.sub("", script, count=1)
     if script.startswith("exec "):
-        try:
+        with suppress(ValueError):  # a user has edited the script
             words = shlex.split(script)
-        except ValueError:  # a user has edited the script
-            return script
-        if len(words) == 4 and words[2] == "-c":
-            return words[3]
+            if len(words) == 4 and words[2] == "-c":
+                return words[3]
     return script

@@ -50,9 +50,8 @@ def summarize_command(command: str) -> CommandSummary:
             name, details = _name_call(call.words, folders)
             later = (_stem(other.words[0]) for other in calls[index + 1 :] if not _is_preparation(other.words[0]))
             details += [*folders, *map(_stem, call.files), *later]
-            return CommandSummary(
-                name, tuple(dict.fromkeys(word for word in details if word and word not in name.split("-")))
-            )
+            new_words = (word for word in details if word and word not in name.split("-"))
+            return CommandSummary(name, tuple(dict.fromkeys(new_words)))
     last = calls[-1] if calls else _ProgramCall([command], [])
     return CommandSummary(program_name(last.words[0]), tuple(filter(None, map(_stem, last.files))))
 
@@ -71,40 +70,22 @@ _KEYWORD_PATTERN: Final = re.compile(
 _SHELL_PATTERN: Final = re.compile(r"(?:ba|da|a|k|z)?sh|su|runuser|flock")
 """Programs that run the command after `-c`."""
 _WRAPPER_PROGRAMS: Final = {
-    "bundle exec": (0, ""),
-    "busybox": (0, ""),
-    "chronic": (0, ""),
-    "chroot": (1, ""),
-    "chrt": (1, ""),
+    **dict.fromkeys(("busybox", "chronic", "cronic", "nohup", "run-one", "setsid", "stdbuf", "xvfb-run"), (0, "")),
+    **dict.fromkeys(("bundle exec", "npx", "pipenv run", "poetry run"), (0, "")),
+    **dict.fromkeys(("chroot", "chrt", "cronitor exec", "gosu", "su-exec", "taskset"), (1, "")),
+    **{f"{tool} exec": (1, "-u -w -e --user") for tool in ("docker", "docker compose", "docker-compose", "podman")},
     "conda run": (0, "-n -p --name"),
-    "cronic": (0, ""),
-    "cronitor exec": (1, ""),
     "doas": (0, "-u"),
-    "docker compose exec": (1, "-u -w -e --user"),
-    "docker exec": (1, "-u -w -e --user"),
-    "docker-compose exec": (1, "-u -w -e --user"),
     "env": (0, "-u -C"),
     "flock": (1, "-w -E --wait --timeout"),
-    "gosu": (1, ""),
     "ionice": (0, "-c -n"),
     "lockf": (1, "-t"),
     "nice": (0, "-n"),
-    "nohup": (0, ""),
-    "npx": (0, ""),
-    "pipenv run": (0, ""),
-    "podman exec": (1, "-u -w -e --user"),
-    "poetry run": (0, ""),
-    "run-one": (0, ""),
     "runuser": (0, "-u -g"),
-    "setsid": (0, ""),
-    "stdbuf": (0, ""),
-    "su-exec": (1, ""),
     "sudo": (0, "-u -g --user"),
     "systemd-cat": (0, "-t -p"),
-    "taskset": (1, ""),
     "timeout": (1, "-k -s"),
     "uv run": (0, "--directory --project"),
-    "xvfb-run": (0, ""),
 }
 """Programs that run another one: how many arguments they have before it, and their options that take a value."""
 INTERPRETER_PATTERN: Final = re.compile(r"(?:php|python|perl|ruby|node|java)[0-9.]*")
@@ -270,7 +251,6 @@ def _operand_words(operands: Sequence[str]) -> Iterator[str]:
 
 
 def _without_secrets(arguments: Sequence[str]) -> Iterator[str]:
-    """Yield the arguments without credentials."""
     for before, word in pairwise(["", *arguments]):
         hidden = before.startswith("-") and "=" not in before and _SECRET_OPTION_PATTERN.search(before)
         if not hidden and not (re.match(r"-|\w+=", word) and _SECRET_OPTION_PATTERN.search(word.partition("=")[0])):

@@ -45,25 +45,15 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
         if documents[index]:
             chosen = pasted.names.get(str(crontab_entries[index].number))
             documents[index]["name"] = names.generate(jobs[index].base_name) if chosen is None else chosen
-    lines = [
-        PastedLine(
-            entry.number,
-            entry.line,
-            documents[index],
-            _notes(job),
-            job.problem.removeprefix(f"{job.location}: "),
-            earlier.get(index, ""),
-        )
-        for index, (entry, job) in enumerate(zip(crontab_entries, jobs, strict=True))
-    ]
+    lines: list[PastedLine] = []
+    for index, (entry, job) in enumerate(zip(crontab_entries, jobs, strict=True)):
+        # The request has fields for the time zone and the user, so notes about them would be needless.
+        notes = [each.text for each in job.changes if each.kind is not ChangeKind.ZONE and each != NO_USER_CHANGE]
+        problem = job.problem.removeprefix(f"{job.location}: ")
+        lines.append(PastedLine(entry.number, entry.line, documents[index], notes, problem, earlier.get(index, "")))
     return PastedLines(system, cron, "" if known_cron else describe_ambiguous_line(pasted.text), lines)
 
 
 def _build_document(job: ImportedJob, pasted: PastedCrontab) -> Json:
     defaults = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
     return {} if job.problem else {**{field: value for field, value in defaults.items() if value}, **job.document}
-
-
-def _notes(job: ImportedJob) -> list[str]:
-    """Return how the job differs from cron, except in time zone and user, which the request has fields for."""
-    return [change.text for change in job.changes if change.kind is not ChangeKind.ZONE and change != NO_USER_CHANGE]

@@ -9,25 +9,19 @@ from typing import Final, NamedTuple
 from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.features.migration.importer.imported_job import SHELL_BUILTIN_PATTERN, ImportedJob
 from dkronpy.features.migration.model.migration import CronKind
+from dkronpy.features.migration.sources.cron import lines as cron_lines
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
-from dkronpy.features.migration.sources.cron.lines import (
-    RECORD_COMMAND_PATTERN,
-    CrontabEntry,
-    find_shell_comment,
-    parse_entries,
-    split_command,
-)
+from dkronpy.features.migration.sources.cron.lines import CrontabEntry
 
 _MAX_COMMAND_BYTES: Final = 998
 """The longest command that Vixie's cron accepts."""
 _KNOWN_SHELLS: Final = frozenset({"ash", "bash", "csh", "dash", "fish", "ksh", "mksh", "sh", "tcsh", "zsh"})
 """Shells that read a text in single quotes alike."""
 
-_USER_LINE_PATTERN: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
-_SYSTEM_LINE_PATTERN: Final = re.compile(
-    r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+\S+[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL
-)
-"""What precedes the command, with cronie's option -n, and the command."""
+_TIME_FIELDS_REGEX: Final = r"\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})"
+_USER_LINE_PATTERN: Final = re.compile(rf"({_TIME_FIELDS_REGEX}[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
+_SYSTEM_LINE_PATTERN: Final = re.compile(rf"({_TIME_FIELDS_REGEX}[ \t]+\S+[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
+"""Both patterns split a line into what precedes the command, including cronie's option -n, and the command."""
 _SCHEDULE_OPTION_PATTERN: Final = re.compile(r"--schedule(?:=|\s+)(?:'[^']*'|\S+)")
 
 _PROGRAM_PATTERN: Final = re.compile(r"[A-Za-z0-9_./~+-]+")
@@ -48,22 +42,21 @@ def wrap_crontab(crontab: Crontab, prefix: str, program: str) -> WrappedCrontab:
 
     The jobs have the names that an import gives them. Commands that are wrapped already only get their new schedule."""
     text = crontab.text
-    names = UniqueNameGenerator(prefix, (match[1] for match in RECORD_COMMAND_PATTERN.finditer(text)))
+    names = UniqueNameGenerator(prefix, (match[1] for match in cron_lines.RECORD_COMMAND_PATTERN.finditer(text)))
     lines = text.split("\n")
     notes: dict[int, str] = {}
-    jobs = zip(parse_entries(text, crontab.cron), read_crontabs([crontab], prefix), strict=True)
+    jobs = zip(cron_lines.parse_entries(text, crontab.cron), read_crontabs([crontab], prefix), strict=True)
     for entry, job in sorted(jobs, key=lambda pair: not pair[1].is_name_chosen):
         if entry.cut_over_job:
             continue
         index = entry.number - 1
-        if match := RECORD_COMMAND_PATTERN.search(lines[index]):
+        if match := cron_lines.RECORD_COMMAND_PATTERN.search(lines[index]):
             lines[index] = _update_schedule(lines[index], match, job)
             continue
         try:
             if index and lines[index - 1].endswith("\\") and crontab.cron_hint:
-                raise ValueError(
-                    f"BusyBox's crond joins it with the line above, but other crons don't: {crontab.cron_hint}"
-                )
+                message = f"BusyBox's crond joins it with the line above, but other crons don't: {crontab.cron_hint}"
+                raise ValueError(message)
             lines[index] = _wrap_line(lines[index], crontab, entry, program, job, names)
         except ValueError as error:
             notes[index] = f"{job.location} stays as it is: {error}"
@@ -86,29 +79,26 @@ def _wrap_line(
         raise ValueError(f"{shell} may not be a shell")
     if text.endswith("\\") and (crontab.cron_hint or not vixie):
         raise ValueError("BusyBox's crond joins it with the next line: write the command on one line")
-    command = (
-        _for_any_cron(text, shell, crontab.cron_hint)
-        if crontab.cron_hint
-        else _as_single_program(text, shell, crontab.cron)
-    )
+    if crontab.cron_hint:
+        command = _for_any_cron(text, shell, crontab.cron_hint)
+    else:
+        command = _as_single_program(text, shell, crontab.cron)
     name = names.generate(job.base_name)
-    settings = _schedule_options(job)
     # If the line gets too long, try again without the schedule.
-    for options in (settings, ()):
+    for options in (_schedule_options(job), ()):
         start = " ".join([program, *options, name, "-- "])
         if not vixie and "#" in start:
             raise ValueError(f"BusyBox's crond would end it at the # in {program}")
         start = start.replace("%", r"\%") if vixie else start
         if not vixie or len((start + command).encode(errors="surrogateescape")) <= _MAX_COMMAND_BYTES:
             return before + start + command
-    raise ValueError(
-        f"with dkron record, the command would be longer than the {_MAX_COMMAND_BYTES} bytes that cron allows"
-    )
+    message = f"with dkron record, the command would be longer than the {_MAX_COMMAND_BYTES} bytes that cron allows"
+    raise ValueError(message)
 
 
 def _for_any_cron(text: str, shell: str, cron_hint: str) -> str:
     """Call `_as_single_program` for an unknown kind of cron. Raises ValueError if the result depends on the kind."""
-    comment = find_shell_comment(text)
+    comment = cron_lines.find_shell_comment(text)
     forms = {_as_single_program(text.removesuffix(comment), shell, cron) for cron in CronKind}
     if len(forms) > 1:
         raise ValueError(f"BusyBox's crond ends a command at #, and other crons at %: {cron_hint}")
@@ -117,9 +107,10 @@ def _for_any_cron(text: str, shell: str, cron_hint: str) -> str:
 
 def _as_single_program(text: str, shell: str, cron: CronKind) -> str:
     """Return the rest of a line with a single program in the place of its command."""
-    command, rest = split_command(text, cron)
+    command, rest = cron_lines.split_command(text, cron)
     if not rest.startswith("%"):
-        command, rest = command.rstrip(), text[len(command.rstrip()) :]
+        command = command.rstrip()
+        rest = text[len(command) :]
     if _is_simple(command):
         return text
     quoted = command.replace("'", r"'\''")
@@ -149,5 +140,4 @@ def _update_schedule(line: str, match: re.Match[str], job: ImportedJob) -> str:
     settings = _schedule_options(job)
     if old is None or not settings:
         return line
-    start = match.start()
-    return line[: start + old.start()] + settings[0] + line[start + old.end() :]
+    return line[: match.start() + old.start()] + settings[0] + line[match.start() + old.end() :]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from functools import cached_property
 from itertools import groupby
 from typing import Final, NamedTuple
 
@@ -59,27 +58,21 @@ class LoggedRuns:
     """Assigns the runs in a machine's log to crontab lines. `lines` must have every line that cron may have started."""
 
     def __init__(self, events: Iterable[CronEvent], lines: Sequence[CronLine]) -> None:
-        self._events = events
-        self._lines = lines
+        forms: defaultdict[tuple[str, str], list[CronLine]] = defaultdict(list)
+        for line in lines:
+            for form in _logged_forms(line.command):
+                forms[line.user, form].append(line)
+        self._runs_by_line: defaultdict[CronLine, list[LoggedRun]] = defaultdict(list)
+        for (user, text), runs in _collect_runs(events).items():
+            candidates = forms.get((user, text)) or forms.get(("", text), [])
+            if not candidates and len(text) >= _MIN_TRUNCATED_CHARS:
+                candidates = [line for line in lines if line.user == user and _starts_with(line.command, text)]
+            for line, line_runs in _assign_runs(runs, candidates).items():
+                self._runs_by_line[line] += line_runs
 
     def for_line(self, line: CronLine) -> list[LoggedRun]:
         """Return the runs of one of the lines, oldest first."""
         return sorted(self._runs_by_line.get(line, ()), key=lambda logged: logged.run.started)
-
-    @cached_property
-    def _runs_by_line(self) -> dict[CronLine, list[LoggedRun]]:
-        forms: defaultdict[tuple[str, str], list[CronLine]] = defaultdict(list)
-        for line in self._lines:
-            for form in _logged_forms(line.command):
-                forms[line.user, form].append(line)
-        runs_by_line: defaultdict[CronLine, list[LoggedRun]] = defaultdict(list)
-        for (user, text), runs in _collect_runs(self._events).items():
-            lines = forms.get((user, text)) or forms.get(("", text), [])
-            if not lines and len(text) >= _MIN_TRUNCATED_CHARS:
-                lines = [line for line in self._lines if line.user == user and _starts_with(line.command, text)]
-            for line, line_runs in _assign_runs(runs, lines).items():
-                runs_by_line[line] += line_runs
-        return runs_by_line
 
 
 def _starts_with(command: str, text: str) -> bool:

@@ -161,9 +161,8 @@ def _translate_field(text: str, field: CronField, parsed: CrontabField) -> str:
     """Return a field's text in dkronpy's syntax, with the meaning that it has for cron."""
     if _RANDOM_MARKER in text:
         if "," in text or "/" in text:
-            raise ValueError(
-                f"{field.name}: {text!r} picks one of several values at random, which is not possible here"
-            )
+            message = f"{field.name}: {text!r} picks one of several values at random, which is not possible here"
+            raise ValueError(message)
         return "H" if text == _RANDOM_MARKER else f"H({min(parsed.numbers)}-{max(parsed.numbers)})"
     if parsed.is_meant_by(text, field):
         return text

@@ -113,9 +113,8 @@ class UserCrontab:
 
     def _read_with_program(self) -> str:
         try:
-            process = subprocess.run(
-                [*self._command(), "-l"], capture_output=True, timeout=_WRITE_TIMEOUT_SECONDS, check=False
-            )
+            command = [*self._command(), "-l"]
+            process = subprocess.run(command, capture_output=True, timeout=_WRITE_TIMEOUT_SECONDS, check=False)
         except (OSError, subprocess.TimeoutExpired, CrontabError) as error:
             raise CrontabUnreadableError(f"cannot read {self}: {error}") from error
         stderr = process.stderr.decode(errors="replace").strip()
@@ -160,8 +159,7 @@ def path_under(root: Path, path: Path | str) -> Path:
 
 @contextmanager
 def lock_crontab(crontab: AnyCrontab) -> Generator[int, None, None]:
-    """Lock a crontab against other cutovers, and yield the lock's descriptor. Raises CrontabError and
-    CrontabBusyError."""
+    """Lock a crontab against other cutovers, and yield the descriptor. Raises CrontabError and CrontabBusyError."""
     try:
         lock = os.open(crontab.lock_path(), os.O_RDONLY)
         try:

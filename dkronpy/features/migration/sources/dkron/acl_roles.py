@@ -90,9 +90,8 @@ def convert_policy(policy: AclPolicy) -> PolicyRoles:
     if name in BUILT_IN_ROLES:
         name = f"acl-{name}"
     if name != policy.name:
-        reason = (
-            "is the name of a built-in role" if to_job_name(policy.name) in BUILT_IN_ROLES else "is no valid name here"
-        )
+        is_reserved = to_job_name(policy.name) in BUILT_IN_ROLES
+        reason = "is the name of a built-in role" if is_reserved else "is no valid name here"
         changes.insert(0, ImportChange(ChangeKind.NAME, f"{policy.name!r} {reason}, so the role is {name}"))
     roles: list[dict[str, Any]] = []
     for rank, level in reversed([*enumerate(_LEVELS)]):
@@ -104,9 +103,8 @@ def convert_policy(policy: AclPolicy) -> PolicyRoles:
 
 def _build_role(name: str, level: RoleLevel, patterns: list[str], policy: AclPolicy) -> dict[str, Any]:
     role: dict[str, Any] = {"name": name, "level": level.value, "description": role_description(policy)}
-    if (
-        patterns != [_ALL_JOBS] or level is RoleLevel.EDITOR
-    ):  # or else an editor could change calendars and channels, too
+    # An editor without patterns could change calendars and channels, too.
+    if patterns != [_ALL_JOBS] or level is RoleLevel.EDITOR:
         role["jobs"] = patterns
     if level is RoleLevel.VIEWER:
         role["output"] = True  # Dkron's executions contain it

@@ -57,9 +57,8 @@ def _earliest_aligned_time(job: Job, old_job: Json, *, active: bool, decided: Ti
     if active:
         return _to_own_fire(schedule, now)
     due = read_time_field(old_job, "next")
-    if resumed := read_time_field(
-        old_job.get("metadata") or {}, CUTOVER_METADATA_KEY
-    ):  # `next` only moves with its first run
+    # After a job is resumed, its `next` only moves with its first run.
+    if resumed := read_time_field(old_job.get("metadata") or {}, CUTOVER_METADATA_KEY):
         due = max(due, resumed + schedule.interval)
     return max(due, now) + 1 if due > now - 2 * SECOND and _to_own_fire(schedule, due) <= decided else 0
 
@@ -69,11 +68,8 @@ def _parse_old_schedule(old_job: Json, now: TimeNs) -> Schedule | None:
     name = old_job["name"]
     zone = old_job.get("timezone") or ""
     try:
-        return parse(
-            translate_schedule(old_job.get("schedule") or "", zone, detect_dialect(old_job), job=name, now=now)[0],
-            zone,
-            job=name,
-        )
+        text, _ = translate_schedule(old_job.get("schedule") or "", zone, detect_dialect(old_job), job=name, now=now)
+        return parse(text, zone, job=name)
     except ValueError:
         return None
 
@@ -170,9 +166,8 @@ class DkronCutover:
         name = subject.job.name
         old_job = self._cluster.read_job(subject.counterpart.name)
         if self._cluster.response_time <= subject.since:
-            return CutoverResult(
-                name, waiting=f"the clock of {self._cluster.url} has not passed {format_rfc3339(subject.since)}"
-            )
+            since = format_rfc3339(subject.since)
+            return CutoverResult(name, waiting=f"the clock of {self._cluster.url} has not passed {since}")
         if not is_dkronpy_job(old_job) and (reason := self._find_wait_reason(subject, old_job)):
             return CutoverResult(name, waiting=reason)
         try:
@@ -227,10 +222,8 @@ class DkronCutover:
 
     def _forbids_overlap(self, job: Job, old_job: Json) -> bool:
         """Whether the cutover must wait for old runs, because the job or one of its dependents forbids overlap."""
-        exclusive = (
-            each.get("concurrency") not in (None, "", Concurrency.ALLOW) for each in self._with_dependents(old_job)
-        )
-        return not job.may_overlap or any(exclusive)
+        policies = (each.get("concurrency") for each in self._with_dependents(old_job))
+        return not job.may_overlap or any(policy not in (None, "", Concurrency.ALLOW) for policy in policies)
 
     def _with_dependents(self, old_job: Json) -> list[Json]:
         """Return a job and its direct and indirect dependents, parents first."""
@@ -258,7 +251,8 @@ class DkronCutover:
 
 
 def _describe_interval_wait(until: TimeNs) -> str:
-    return f"@every counts from another start there: waiting until {format_rfc3339(until - until % SECOND)} keeps the interval"
+    second = format_rfc3339(until - until % SECOND)
+    return f"@every counts from another start there: waiting until {second} keeps the interval"
 
 
 def _is_in_flight(old_job: Json, past: PastRuns, now: TimeNs) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from itertools import chain
 from typing import Final, TypeVar
 
 from dkronpy.client.values import ClientError, Refused, Unreachable, Untrusted
@@ -35,9 +36,8 @@ class DkronDriver(SchedulerDriver):
             document = parse_json(data)
             with_jobs = isinstance(document, dict) and document.keys() == {"jobs", "executions"}
             saved = dump_from_documents(document).executions if with_jobs else parse_executions(document)
-            end = max(
-                (read_time_field(record, "started_at") for records in saved.values() for record in records), default=0
-            )
+            records = chain.from_iterable(saved.values())
+            end = max((read_time_field(record, "started_at") for record in records), default=0)
             observations: list[Observation] = []
             for subject in subjects:
                 if (name := subject.counterpart.name) in saved:
@@ -55,9 +55,7 @@ class DkronDriver(SchedulerDriver):
         def on_failure(name: str, reason: str, permanent: bool) -> CutoverResult:
             return CutoverResult(name, refused=reason) if permanent else CutoverResult(name, waiting=reason)
 
-        return _by_cluster(
-            subjects, lambda cluster, group: DkronCutover(cluster, group, active=active).check(), on_failure
-        )
+        return _by_cluster(subjects, lambda client, jobs: DkronCutover(client, jobs, active=active).check(), on_failure)
 
     def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return _by_cluster(

@@ -1,7 +1,9 @@
 """Converts jobs and executions that were read from Dkron, or from another dkronpy cluster, for an import.
 
-This module rewrites the values that mean something else in dkronpy than in Dkron. Values that are merely invalid in
-dkronpy are left to `core/planner/dkron_compat.py`, which the API uses, too."""
+Values that are merely invalid here are left to `core/planner/dkron_compat.py`, which the API uses, too. The rules in
+this module can't be shared with the API. They depend on Dkron's version (schedules, tags) or on its other jobs (a
+missing parent). Or they change what a request means differently (`shell: yes`, a tag `a:b:2` or null) or must not
+contain (a name with invalid characters)."""
 
 from __future__ import annotations
 
@@ -12,8 +14,8 @@ from dataclasses import replace
 from typing import Any, Final, cast
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.names import to_job_name
-from dkronpy.core.model.nodes.member import has_zero_count
+from dkronpy.core.model.names import replace_invalid_chars, to_job_name
+from dkronpy.core.model.nodes.member import has_zero_count, strip_tag_count
 from dkronpy.core.model.requests import IMPORTABLE_STATES, BackupCounters, ExecutionSpec
 from dkronpy.core.options import executors
 from dkronpy.core.options.option_texts import options_as_text
@@ -21,6 +23,7 @@ from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.processors import check_processors
 from dkronpy.core.planner.dkron_compat import amend_dkron_job, amend_schedule
 from dkronpy.core.values.document import writable_fields
+from dkronpy.core.values.fields import MAX_NAME_CHARS
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import TimeNs
@@ -45,13 +48,9 @@ def copy_dkronpy_job(job: Json, executions: Iterable[Json]) -> ImportedJob:
     """Return a job with its executions that have ended."""
     name = str(job.get("name"))
     ended = [run for run in executions if run.get("job_name") == name and run.get("state") in IMPORTABLE_STATES]
-    return ImportedJob(
-        name,
-        _pick_fields(_JOB_FIELDS, job),
-        "dkronpy",
-        schedule=job.get("schedule") or "",
-        executions=tuple(_pick_fields(_EXECUTION_FIELDS, run) for run in ended),
-    )
+    copies = tuple(_pick_fields(_EXECUTION_FIELDS, run) for run in ended)
+    schedule = job.get("schedule") or ""
+    return ImportedJob(name, _pick_fields(_JOB_FIELDS, job), "dkronpy", schedule=schedule, executions=copies)
 
 
 def _pick_fields(names: Iterable[str], record: Json) -> Json:
@@ -71,7 +70,13 @@ _BASE64_PATTERN: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}[
 _FINAL_STATUSES: Final = frozenset({"success", "failed", "partially_failed"})
 _PERMISSIVE_FLAGS: Final = ("shell", "tlsNoVerifyPeer", "tlsInsecureSkipVerify")
 """The options that allow more if they are true."""
-_CHANGE_KINDS: Final = {"tags": ChangeKind.COUNT, "processors": ChangeKind.PROCESSOR, "schedule": ChangeKind.FIELDS}
+_CHANGE_KINDS: Final = {
+    "name": ChangeKind.NAME,
+    "parent_job": ChangeKind.NAME,
+    "tags": ChangeKind.COUNT,
+    "processors": ChangeKind.PROCESSOR,
+    "schedule": ChangeKind.FIELDS,
+}
 """The kinds of the changes that `dkron_compat` makes, by field."""
 
 
@@ -88,9 +93,8 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
         dialect = detect_dialect(source)
         try:
             if (other := original_names.setdefault(name, original)) != original:
-                raise ValueError(
-                    f"name: {original!r} and {other!r} would both be named {name!r} here: rename one of them"
-                )
+                fix = "rename one of them"
+                raise ValueError(f"name: {original!r} and {other!r} would both be named {name!r} here: {fix}")
             draft = _convert_job(source, dialect, names, now)
             executions = convert_executions(dump.executions.get(original, ()), original)
             draft.document["status"] = _status(source, dialect, executions)
@@ -112,21 +116,17 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
 
 def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> SourceFires:
     """Return the job's fires by Dkron's rules."""
+    name = str(source.get("name"))
     schedule = source.get("schedule") or ""
     timezone = document.get("timezone") or ""
-    starts, expires = (parse_rfc3339(text) if (text := document.get(key)) else 0 for key in ("starts_at", "expires_at"))
+    starts = _get_time(document, "starts_at")
+    expires = _get_time(document, "expires_at")
 
     def read(after: TimeNs, count: int) -> list[TimeNs]:
+        after = max(after, starts - 1)
         try:
-            times = dkron_fires(
-                schedule,
-                timezone,
-                dialect,
-                job=str(source["name"]),
-                after=max(after, starts - 1),
-                count=count,
-                next_fire=(parse_rfc3339(text) or None) if (text := _get_text(source, "next")) else None,
-            )
+            due = _get_time(source, "next") or None
+            times = dkron_fires(schedule, timezone, dialect, job=name, after=after, count=count, next_fire=due)
         except ValueError:  # its parent is missing, so Dkron never read the schedule, or it fires after 2262
             return []
         return [fire for fire in times if not expires or fire <= expires]
@@ -137,8 +137,8 @@ def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> Source
 def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now: TimeNs) -> JobDraft:
     """Convert a job of Dkron. `names` are those of all its jobs. Raises ValueError, which names the field."""
     original = _get_text(source, "name")
-    name = to_job_name(original)
-    document: Json = {"name": name} | {key: source[key] for key in _COPIED_FIELDS if source.get(key) is not None}
+    name = _convert_name(original)
+    document: Json = {"name": name} | _pick_fields(_COPIED_FIELDS, source)
     draft = JobDraft(to_job_name(str(source.get("name"))), "Dkron", "", document=document)
     if CUTOVER_METADATA_KEY in (metadata := _as_mapping(source.get("metadata"), "metadata")):
         document["metadata"] = {key: value for key, value in metadata.items() if key != CUTOVER_METADATA_KEY}
@@ -150,7 +150,7 @@ def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now
     parent = _get_text(source, "parent_job")
     draft.schedule = schedule = _get_text(source, "schedule")
     if parent in names:
-        document["parent_job"] = to_job_name(parent)
+        document["parent_job"] = _convert_name(parent)
     elif parent:
         document["schedule"] = "@manually"
         text = f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually"
@@ -165,14 +165,12 @@ def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now
                 raise ValueError(f"schedule: {error}") from error
             document["schedule"] = schedule  # `dkron_compat` rewrites it below
     if source.get("executor_config") is not None:
-        document["executor_config"] = _convert_config(draft, _get_texts(source, "executor_config"))
+        document["executor_config"] = _convert_config(draft, source)
     document["tags"] = _convert_tags(draft, _get_texts(source, "tags"), dialect)
-    document["processors"] = {
-        processor: {
-            key: _as_text(value) for key, value in _as_mapping(config, processor).items() if key != "reporting_node"
-        }
-        for processor, config in _as_mapping(source.get("processors"), "processors").items()
-    }
+    document["processors"] = Json()
+    for processor, config in _as_mapping(source.get("processors"), "processors").items():
+        options = _as_mapping(config, processor).items()
+        document["processors"][processor] = {key: _as_text(value) for key, value in options if key != "reporting_node"}
     draft.document, notes = amend_dkron_job(document, stored=True)
     for field, note in (*notes, *_predict_failures(draft.document)):
         draft.add_change(_CHANGE_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
@@ -183,13 +181,19 @@ def _convert_job(source: Json, dialect: DkronDialect, names: frozenset[str], now
     return draft
 
 
-def _convert_config(draft: JobDraft, config: Mapping[str, str]) -> dict[str, str]:
+def _convert_name(name: str) -> str:
+    """Return a valid name, unless the name is only too long: `dkron_compat` shortens it."""
+    return name if len(name) > MAX_NAME_CHARS and replace_invalid_chars(name) == name else to_job_name(name)
+
+
+def _convert_config(draft: JobDraft, source: Json) -> Json:
     """Return the executor's options without the flags that were off in Dkron but would be on here, such as `yes`."""
+    texts = _get_texts(source, "executor_config")
+    config: Json = {**source["executor_config"], **texts}  # null options stay, for `dkron_compat` to remove
     off = [key for key in _PERMISSIVE_FLAGS if as_bool(config.get(key)) is True and config[key] not in GO_TRUE_WORDS]
     for key in off:
-        draft.add_change(
-            ChangeKind.MEANING, f"executor_config.{key}: Dkron read {config[key]!r} as false, so it is left out"
-        )
+        note = f"executor_config.{key}: Dkron read {config[key]!r} as false, so it is left out"
+        draft.add_change(ChangeKind.MEANING, note)
     return {key: value for key, value in config.items() if key not in off}
 
 
@@ -216,7 +220,7 @@ def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: DkronDialec
             draft.add_change(
                 ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
             )
-        elif len(rest) > 1 and dialect is DkronDialect.V4:  # `a:b:2` is valid here, so `dkron_compat` would keep it
+        elif len(rest) > 1 and dialect is DkronDialect.V4 and strip_tag_count(value) != value:  # such as `a:b:2`
             converted[key] = text
             note = f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
             draft.add_change(ChangeKind.COUNT, note)
@@ -280,8 +284,7 @@ def _status(source: Json, dialect: DkronDialect, executions: Sequence[Json]) -> 
         triggered = source.get("success_count") or source.get("error_count")
         return status if status in _FINAL_STATUSES and triggered else ""
     newest = max(execution["group"] for execution in finished)
-    successes = {bool(execution["success"]) for execution in finished if execution["group"] == newest}
-    return run_status(successes)
+    return run_status({bool(execution["success"]) for execution in finished if execution["group"] == newest})
 
 
 def run_status(successes: set[bool]) -> str:

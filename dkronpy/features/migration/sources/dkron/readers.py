@@ -5,27 +5,23 @@ from __future__ import annotations
 import fcntl
 import os
 import time
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote
 
 import msgspec
 
 from dkronpy.client.transport import Transport
-from dkronpy.client.values import NotFound, Refused
+from dkronpy.client.values import Certificates, NotFound, Refused
 from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_documents, dump_from_pairs
 from dkronpy.storage.backup.file import MAX_HEADER_BYTES
 from dkronpy.util.files import bolt
 from dkronpy.util.files.documents import parse_documents
 from dkronpy.util.files.kinds import RAFT_FILE_HINT, is_backup_start, kind_of_bytes
 from dkronpy.util.files.text import decode_text, read_bytes
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from dkronpy.client.values import Certificates
 
 # ---- Reads files of Dkron: the database of version 1, and JSON from its API.
 

@@ -1,15 +1,13 @@
 """Groups the executions that Dkron or another dkronpy cluster reports into runs, for comparison with this cluster.
 
-An execution is one attempt on one node. The executions of a run share a `group`: the time at which the leader began
-it."""
+An execution is one attempt on one node. The executions of a run share a `group`: the time at which the run began."""
 
 from __future__ import annotations
 
 import base64
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from dkronpy.core.model.runs.execution import State, Trigger
 from dkronpy.core.options.options import GO_TRUE_WORDS
@@ -35,8 +33,7 @@ def read_time_field(record: Json, key: str) -> TimeNs:
     return parse_rfc3339(str(text)) if (text := record.get(key)) else 0
 
 
-@dataclass(frozen=True)
-class NodeRun:
+class NodeRun(NamedTuple):
     """A run on one node, with the number of its attempts."""
 
     group: TimeNs
@@ -44,8 +41,7 @@ class NodeRun:
     run: OldRun
 
 
-@dataclass(frozen=True)
-class PastRuns:
+class PastRuns(NamedTuple):
     """The runs of a job that its schedule or its parents have started, oldest first."""
 
     runs: tuple[NodeRun, ...]

@@ -82,10 +82,8 @@ def dkron_fires(
     count: int,
     next_fire: TimeNs | None = None,
 ) -> list[TimeNs]:
-    """Return the first fires after `after` by the rules of a Dkron on this machine. Without a time zone, it uses
-    the machine's. `next_fire` is the next fire that it reported; @every counts from there.
-
-    Raises ValueError for a schedule that Dkron rejects."""
+    """Return the first fires after `after` by the rules of a Dkron on this machine, whose time zone is the default.
+    @every counts from `next_fire`, which Dkron has reported. Raises ValueError for a schedule that Dkron rejects."""
     if dialect is DkronDialect.V4 and (prefix := _ZONE_PREFIX_PATTERN.match(schedule)):
         schedule = schedule[prefix.end() :]
         timezone = prefix[1]
@@ -172,8 +170,7 @@ def translate_schedule(
     if not text.startswith("@"):
         if not timezone and not prefix:
             changes.append(_zone_change())
-        fields = _translate_fields(text, dialect, job, changes)
-        return prefix + fields, changes
+        return prefix + _translate_fields(text, dialect, job, changes), changes
     name, _, rest = text.partition(" ")
     if name in NAMED_SCHEDULES:
         if dialect is DkronDialect.V4 and timezone:
@@ -215,9 +212,8 @@ def _translate_fields(text: str, dialect: DkronDialect, job: str, changes: list[
     _fix_days(rewritten, original, parsed)
     for old, new, field in zip(original, rewritten, CRON_FIELDS, strict=True):
         if old != new:
-            changes.append(
-                ImportChange(ChangeKind.FIELDS, f"{field.name} {old!r} becomes {new!r}, which means the same")
-            )
+            note = f"{field.name} {old!r} becomes {new!r}, which means the same"
+            changes.append(ImportChange(ChangeKind.FIELDS, note))
     return " ".join(rewritten)
 
 

@@ -9,6 +9,7 @@ import asyncio
 import base64
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing
 from importlib import import_module
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -18,7 +19,7 @@ import msgspec
 from dkronpy.client.transport import Transport
 from dkronpy.client.values import NotFound, Refused
 from dkronpy.features.migration.importer.dump import DkronDump, DumpError, dump_from_pairs
-from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.contract import StoreAccess, list_all
 from dkronpy.util.net.hosts import split_host_port
 
 READ_TIMEOUT_SECONDS: Final = 30.0
@@ -65,21 +66,14 @@ def _import_optional(kind: str, module: str) -> Any:
 def _read_etcd(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from etcd 3, which holds plain values."""
     store_class = _import_optional("etcd", "dkronpy.storage.store.etcd.store").EtcdStore
+    settings = StoreAccess(access.endpoints, user=access.user, password=access.password, timeout=READ_TIMEOUT_SECONDS)
 
     async def read() -> list[tuple[str, bytes]]:
-        store = store_class(
-            StoreAccess(access.endpoints, user=access.user, password=access.password, timeout=READ_TIMEOUT_SECONDS)
-        )
+        store = store_class(settings)
         await store.open()
         try:
-            pairs: list[tuple[str, bytes]] = []
-            after = ""
-            more = True
-            while more:
-                page = await store.list(f"{access.keyspace}/", after=after, limit=_KEYS_PER_REQUEST)
-                pairs += [(entry.key, entry.value) for entry in page.entries]
-                after, more = page.entries[-1].key if page.entries else after, page.more
-            return pairs
+            entries = await list_all(store, f"{access.keyspace}/", page_size=_KEYS_PER_REQUEST)
+            return [(entry.key, entry.value) for entry in entries]
         finally:
             await store.close()
 
@@ -104,9 +98,8 @@ def _read_etcd2(access: DkronStoreAccess) -> KeyValuePairs:
 def _read_consul(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from Consul, whose API encodes values in base64. The password serves as its token."""
     if access.user:
-        raise DumpError(
-            "consul: it has tokens, not users: put the token in DKRON_BACKEND_PASSWORD and remove --username"
-        )
+        fix = "put the token in DKRON_BACKEND_PASSWORD and remove --username"
+        raise DumpError(f"consul: it has tokens, not users: {fix}")
     headers = {"X-Consul-Token": access.password} if access.password else {}
     query = {"recurse": "true", "consistent": "true"}
     for entry in _http_get(access, f"/v1/kv/{quote(access.keyspace)}/", query, headers):
@@ -116,19 +109,17 @@ def _read_consul(access: DkronStoreAccess) -> KeyValuePairs:
 def _http_get(access: DkronStoreAccess, path: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Any:
     """Send a GET request to the first endpoint, and return the decoded response."""
     endpoint = access.endpoints[0]
-    transport = Transport(endpoint if "://" in endpoint else f"http://{endpoint}", "", READ_TIMEOUT_SECONDS)
+    url = endpoint if "://" in endpoint else f"http://{endpoint}"
     try:
-        return transport.request("GET", path, query=query, headers=headers)[0]
+        with closing(Transport(url, "", READ_TIMEOUT_SECONDS)) as transport:
+            return transport.request("GET", path, query=query, headers=headers)[0]
     except NotFound as error:
-        raise DumpError(
-            f"there is nothing under {access.keyspace!r}: use --keyspace if Dkron used another keyspace"
-        ) from error
+        fix = "use --keyspace if Dkron used another keyspace"
+        raise DumpError(f"there is nothing under {access.keyspace!r}: {fix}") from error
     except Refused as error:
         if error.status not in (401, 403):
             raise
         raise DumpError(f"{endpoint} denies access to {access.keyspace!r}: {error} ({_CREDENTIALS_HINT})") from error
-    finally:
-        transport.close()
 
 
 class _RedisValue(msgspec.Struct):
@@ -153,26 +144,21 @@ def _read_redis(access: DkronStoreAccess) -> KeyValuePairs:
         socket_connect_timeout=_CONNECT_TIMEOUT_SECONDS,
     )
     pattern = re.sub(r"([*?\[\]\\])", r"\\\1", access.keyspace) + "/*"
-    try:
+    with closing(client):
         keys = sorted(set(client.scan_iter(match=pattern, count=_KEYS_PER_REQUEST)))
         for start in range(0, len(keys), _KEYS_PER_REQUEST):
             part = keys[start : start + _KEYS_PER_REQUEST]
             for key, value in zip(part, client.mget(part), strict=True):
                 if value is not None:  # deleted meanwhile
                     yield key.decode(), msgspec.json.decode(value, type=_RedisValue).Value or b""
-    finally:
-        client.close()
 
 
 def _read_zookeeper(access: DkronStoreAccess) -> KeyValuePairs:
     """Read the keys from ZooKeeper, which has a node for each part of a key."""
     missing = _import_optional("zookeeper", "kazoo.exceptions").NoNodeError
-    client = _import_optional("zookeeper", "kazoo.client").KazooClient(
-        ",".join(access.endpoints),
-        timeout=READ_TIMEOUT_SECONDS,
-        read_only=True,
-        auth_data=[("digest", f"{access.user}:{access.password}")] if access.user else None,
-    )
+    client_class = _import_optional("zookeeper", "kazoo.client").KazooClient
+    login = [("digest", f"{access.user}:{access.password}")] if access.user else None
+    client = client_class(",".join(access.endpoints), timeout=READ_TIMEOUT_SECONDS, read_only=True, auth_data=login)
     try:
         client.start(timeout=_CONNECT_TIMEOUT_SECONDS)
         pending = [f"/{access.keyspace}"]
@@ -195,28 +181,24 @@ def _read_dynamodb(access: DkronStoreAccess) -> KeyValuePairs:
     is_url = ":" in endpoint
     url = endpoint if "://" in endpoint else f"http://{endpoint}"
     session = _import_optional("dynamodb", "botocore.session").get_session()
+    config = _import_optional("dynamodb", "botocore.config").Config(
+        connect_timeout=_CONNECT_TIMEOUT_SECONDS, read_timeout=READ_TIMEOUT_SECONDS, retries={"total_max_attempts": 3}
+    )
     client = session.create_client(
         "dynamodb",
         endpoint_url=url if is_url else None,
         region_name="us-east-1" if is_url else endpoint,
         aws_access_key_id=access.user or None,
         aws_secret_access_key=access.password or None,
-        config=_import_optional("dynamodb", "botocore.config").Config(
-            connect_timeout=_CONNECT_TIMEOUT_SECONDS,
-            read_timeout=READ_TIMEOUT_SECONDS,
-            retries={"total_max_attempts": 3},
-        ),
+        config=config,
     )
-    try:
+    with closing(client):
         for page in client.get_paginator("scan").paginate(TableName=access.keyspace, ConsistentRead=True):
             for item in page["Items"]:
                 if "id" not in item:
-                    raise DumpError(
-                        f"the table {access.keyspace!r} is not Dkron's: use --keyspace if Dkron used another one"
-                    )
+                    fix = "use --keyspace if Dkron used another one"
+                    raise DumpError(f"the table {access.keyspace!r} is not Dkron's: {fix}")
                 yield item["id"]["S"], base64.b64decode(item.get("encoded_value", {}).get("S", ""))
-    finally:
-        client.close()
 
 
 class _DkronStoreReader(NamedTuple):
@@ -227,17 +209,13 @@ class _DkronStoreReader(NamedTuple):
     several: bool = False
 
 
+_ZOOKEEPER_ERRORS: Final = (("kazoo.exceptions", "KazooException"), ("kazoo.handlers.threading", "KazooTimeoutError"))
+_DYNAMODB_ERRORS: Final = (("botocore.exceptions", "BotoCoreError"), ("botocore.exceptions", "ClientError"))
 STORE_READERS: Final = {
     "etcd": _DkronStoreReader(_read_etcd, (("dkronpy.storage.store.contract", "StoreError"),), several=True),
     "etcd2": _DkronStoreReader(_read_etcd2),
     "consul": _DkronStoreReader(_read_consul),
-    "zookeeper": _DkronStoreReader(
-        _read_zookeeper,
-        (("kazoo.exceptions", "KazooException"), ("kazoo.handlers.threading", "KazooTimeoutError")),
-        several=True,
-    ),
+    "zookeeper": _DkronStoreReader(_read_zookeeper, _ZOOKEEPER_ERRORS, several=True),
     "redis": _DkronStoreReader(_read_redis, (("redis.exceptions", "RedisError"),)),
-    "dynamodb": _DkronStoreReader(
-        _read_dynamodb, (("botocore.exceptions", "BotoCoreError"), ("botocore.exceptions", "ClientError"))
-    ),
+    "dynamodb": _DkronStoreReader(_read_dynamodb, _DYNAMODB_ERRORS),
 }

@@ -9,6 +9,7 @@ import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 from typing import Final
@@ -61,9 +62,7 @@ class DsariDriver(SchedulerDriver):
         return [runs.observation(each, runs.newest, None) for each in subjects if each.counterpart.name in runs.jobs]
 
     def check_cutover(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
-        return [
-            CutoverResult(each.job.name, refused=_describe_manual_cutover(each, active=active)) for each in subjects
-        ]
+        return [_refuse_cutover(subject, active=active) for subject in subjects]
 
     def cut_over(self, subjects: Sequence[MigratingJob], *, active: bool) -> list[CutoverResult]:
         return self.check_cutover(subjects, active=active)
@@ -72,15 +71,15 @@ class DsariDriver(SchedulerDriver):
 DRIVER: Final = DsariDriver()
 
 
-def _describe_manual_cutover(subject: MigratingJob, *, active: bool) -> str:
+def _refuse_cutover(subject: MigratingJob, *, active: bool) -> CutoverResult:
     command, change = ("give-back", "restore") if active else ("take", "remove")
     job = subject.job.name
-    counterpart = subject.counterpart
-    return (
+    advice = (
         f"dsari can't switch a single job. At a time when no run waits there, run `dkron {command} --by-hand {job}`, "
-        f'{change} the schedule of "{counterpart.name}" in {counterpart.place}, send SIGHUP to dsari-daemon, '
-        f"and run `dkron {command} --done {job}`"
+        f'{change} the schedule of "{subject.counterpart.name}" in {subject.counterpart.place}, '
+        f"send SIGHUP to dsari-daemon, and run `dkron {command} --done {job}`"
     )
+    return CutoverResult(job, refused=advice)
 
 
 def _observe(directory: Path, subjects: Sequence[MigratingJob]) -> list[Observation]:
@@ -98,14 +97,12 @@ def _observe(directory: Path, subjects: Sequence[MigratingJob]) -> list[Observat
     except (OSError, ValueError) as error:
         problem = str(error)
     else:
-        return [
-            replace(
-                recorded.observation(subject, until, location.data_dir),
-                timezone=zones.get(subject.counterpart.name, ""),
-                absent=subject.counterpart.name not in zones,
-            )
-            for subject in subjects
-        ]
+        observations: list[Observation] = []
+        for subject in subjects:
+            name = subject.counterpart.name
+            observation = recorded.observation(subject, until, location.data_dir)
+            observations.append(replace(observation, timezone=zones.get(name, ""), absent=name not in zones))
+        return observations
     return [Observation(subject.job.name, problem=problem) for subject in subjects]
 
 
@@ -135,19 +132,10 @@ class _RecordedRuns:
 def _to_old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
     if run.exit_code == _IN_FLIGHT_EXIT_CODE:
         return OldRun(run.started, fire=run.fire, running=True)
-    return OldRun(
-        run.started,
-        fire=run.fire,
-        finished=run.finished,
-        success=run.exit_code == 0,
-        exit_code=run.exit_code,
-        output=None if data_dir is None else _read_output(run, data_dir),
-    )
-
-
-def _read_output(run: DsariRun, data_dir: Path) -> str | None:
-    try:
-        tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL_CHARS)  # a character has up to four bytes
-    except DsariOutputError:  # the run is still compared, without its output
-        return None
-    return None if tail is None else tail.decode(errors="replace")[-OUTPUT_TAIL_CHARS:]
+    tail = None
+    if data_dir is not None:
+        with suppress(DsariOutputError):  # the run is still compared, without its output
+            tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL_CHARS)  # a character has up to four bytes
+    output = None if tail is None else tail.decode(errors="replace")[-OUTPUT_TAIL_CHARS:]
+    code = run.exit_code
+    return OldRun(run.started, fire=run.fire, finished=run.finished, success=code == 0, exit_code=code, output=output)

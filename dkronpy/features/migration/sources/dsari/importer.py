@@ -47,9 +47,7 @@ class DsariDataLocation(NamedTuple):
     database: str
 
 
-def find_data_location(
-    directory: Path, values: Mapping[str, Any], data_dir: Path | None, database: str
-) -> DsariDataLocation:
+def find_data_location(directory: Path, values: Json, data_dir: Path | None, database: str) -> DsariDataLocation:
     """Return where the dsari with this configuration directory keeps its runs. `data_dir` and `database` override the
     merged configuration. Raises ValueError if the runs aren't there."""
     data = data_dir or (Path(values["data_dir"]) if values.get("data_dir") else _default_data(directory))
@@ -87,9 +85,8 @@ def _postgresql_url(dsn: str) -> str:
     pairs = {key: re.sub(r"\\(.)", r"\1", quoted or plain) for key, quoted, plain in _DSN_SETTING_PATTERN.findall(dsn)}
     if address := pairs.pop("hostaddr", ""):
         pairs["host"] = address
-    return "postgresql://?" + urlencode(
-        {key: value for key, value in pairs.items() if value and not key.startswith(_LIBPQ_ONLY_PREFIXES)}
-    )
+    supported = {key: value for key, value in pairs.items() if value and not key.startswith(_LIBPQ_ONLY_PREFIXES)}
+    return f"postgresql://?{urlencode(supported)}"
 
 
 def _mysql_url(connection: Mapping[str, Any]) -> str:
@@ -131,7 +128,7 @@ class DsariImport(NamedTuple):
     """A converted directory. `values` are its merged files, `names` maps dsari's job names to the new ones, and
     `groups` maps concurrency groups to their limits."""
 
-    values: Mapping[str, Any]
+    values: Json
     jobs: list[ImportedJob]
     names: Mapping[str, str]
     groups: Mapping[str, int]
@@ -146,10 +143,8 @@ def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mappin
     converted = convert_jobs(config, [parse_job(job) for job in stored if job["hash"] == HashMethod.DSARI])
     names = {job.original: job.name for job in converted}
     path = str(directory.absolute())
-    counterparts = {
-        job.name: Counterpart(OldScheduler.DSARI, job.name, path, schedule=job.schedule) for job in config.jobs
-    }
-    jobs = [dataclasses.replace(_convert_job(job, tags), counterpart=counterparts[job.original]) for job in converted]
+    old_jobs = {job.name: Counterpart(OldScheduler.DSARI, job.name, path, schedule=job.schedule) for job in config.jobs}
+    jobs = [dataclasses.replace(_convert_job(job, tags), counterpart=old_jobs[job.original]) for job in converted]
     return DsariImport(merged.values, jobs, names, config.groups, config.warnings)
 
 
@@ -174,9 +169,8 @@ def with_runs(
     by_name = {job.name: _with_unlimited_retention(job, replace=replace) for job in jobs}
     for original, count in runs.items():
         name = names[original]
-        by_name[name] = dataclasses.replace(
-            by_name.get(name) or _build_retired_job(name, original), streamed_run_count=count.total
-        )
+        job = by_name.get(name) or _build_retired_job(name, original)
+        by_name[name] = dataclasses.replace(job, streamed_run_count=count.total)
     return list(by_name.values())
 
 
@@ -184,9 +178,8 @@ def _with_unlimited_retention(job: ImportedJob, *, replace: bool) -> ImportedJob
     configured = job.document.get("retention")
     if configured is None:
         only_new = job.suggested_fields if replace else (*job.suggested_fields, "retention")
-        return dataclasses.replace(
-            job, document={**job.document, "retention": _UNLIMITED_RETENTION}, suggested_fields=only_new
-        )
+        document = {**job.document, "retention": _UNLIMITED_RETENTION}
+        return dataclasses.replace(job, document=document, suggested_fields=only_new)
     if not isinstance(configured, dict):
         return job
     return dataclasses.replace(job, document={**job.document, "retention": {**_UNLIMITED_RETENTION, **configured}})
@@ -205,8 +198,8 @@ def _build_retired_job(name: str, original: str) -> ImportedJob:
         "retention": _UNLIMITED_RETENTION,
     }
     text = "it is no longer in dsari's configuration: a disabled job without a command keeps its runs"
-    change = ImportChange(ChangeKind.RETIRED, text)
-    return ImportedJob(name, document, _ORIGIN_NAME, changes=(change,), suggested_fields=tuple(document))
+    job = ImportedJob(name, document, _ORIGIN_NAME, suggested_fields=tuple(document))
+    return job.with_change(ChangeKind.RETIRED, text)
 
 
 def _convert_job(job: DsariJobDocument, tags: Mapping[str, str]) -> ImportedJob:

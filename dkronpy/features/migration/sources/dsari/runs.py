@@ -69,7 +69,7 @@ def _iterate_sync(batches: AsyncGenerator[Sequence[Row]]) -> Generator[Row]:
 
 def _with_zone(row: Sequence[Any], tzinfo: ZoneInfo) -> Row:
     return tuple(
-        value.replace(tzinfo=tzinfo) if isinstance(value, datetime) and value.tzinfo is None else value for value in row
+        cell.replace(tzinfo=tzinfo) if isinstance(cell, datetime) and cell.tzinfo is None else cell for cell in row
     )
 
 
@@ -92,9 +92,8 @@ def _local_recent_filter(ended_after: TimeNs, tzinfo: ZoneInfo) -> str:
 
 def _read_sqlite(path: Path, query: str) -> Generator[Row]:
     if not path.is_file():
-        raise ValueError(
-            f"{path} is not a file: name dsari.sqlite3 in dsari's data directory, or the URL of a database"
-        )
+        fix = "name dsari.sqlite3 in dsari's data directory, or the URL of a database"
+        raise ValueError(f"{path} is not a file: {fix}")
     connection = sqlite3.connect(f"{path.resolve().as_uri()}?mode=ro", uri=True)
     try:
         # dsari can't write while a query is open, and ends if that takes 5 s. A copy into a temporary file is quick.
@@ -184,9 +183,7 @@ _SELECT_SQL: Final = """
     SELECT job, id, max(fire, 1) + row_number() OVER (PARTITION BY fire ORDER BY finished, id) - 1, fire, started,
         finished, exit_code, trigger_type, trigger_data, run_data
     FROM runs WHERE job = ? ORDER BY finished, id"""
-
-_COUNT_SQL: Final = """
-    SELECT job, sum(exit_code = 0), sum(exit_code != 0) FROM runs GROUP BY job ORDER BY job"""
+_COUNT_SQL: Final = "SELECT job, sum(exit_code = 0), sum(exit_code != 0) FROM runs GROUP BY job ORDER BY job"
 
 RunTimes = tuple[TimeNs, TimeNs, TimeNs]
 """When a run was due, started and ended."""
@@ -209,8 +206,6 @@ class DsariRun(NamedTuple):
 
 
 class RunCount(NamedTuple):
-    """How often a job has succeeded and failed."""
-
     succeeded: int
     failed: int
 
@@ -231,9 +226,7 @@ class DsariRunIndex:
         self._database.executemany(f"INSERT INTO runs VALUES ({placeholders})", _convert_rows(rows))
         self._database.execute("CREATE INDEX ended ON runs (job, finished, id)")
         self._database.execute("COMMIT")
-        cursor = self._database.execute(_COUNT_SQL)
-        self.jobs: dict[str, RunCount] = {job: RunCount(*counts) for job, *counts in cursor}
-        """The jobs that have run, by name."""
+        self.jobs: dict[str, RunCount] = {job: RunCount(*counts) for job, *counts in self._database.execute(_COUNT_SQL)}
 
     def __enter__(self) -> Self:
         return self
@@ -309,9 +302,5 @@ def _possible_times(value: Any) -> list[TimeNs]:
     if utc.astimezone(value.tzinfo).replace(tzinfo=None) != value.replace(tzinfo=None):
         text = f"dsari's database has the time {value:%Y-%m-%d %H:%M:%S}, which does not exist in {value.tzinfo}"
         raise ValueError(f"{text}: use --timezone to name the zone of its times")
-    first = _to_ns(utc)
-    return [first, _to_ns(value.replace(fold=1).astimezone(UTC))] if _is_repeated(value) else [first]
-
-
-def _to_ns(value: datetime) -> TimeNs:
-    return (value - _UNIX_EPOCH) // timedelta(microseconds=1) * 1000
+    readings = [utc, value.replace(fold=1).astimezone(UTC)] if _is_repeated(value) else [utc]
+    return [(reading - _UNIX_EPOCH) // timedelta(microseconds=1) * 1000 for reading in readings]

@@ -9,10 +9,10 @@ import json
 import os
 import zlib
 from collections import deque
-from collections.abc import Container, Generator, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple, cast
+from typing import IO, Any, Final, NamedTuple
 
 from dkronpy.client import Client
 from dkronpy.core.model.job import parse_job
@@ -50,12 +50,10 @@ def output_size(data_dir: Path, run: DsariRun, limit: int | None) -> int:
 
 def read_output_chunks(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
     """Yield a run's output in pieces that fit into a request; nothing if there is none. Raises DsariOutputError."""
-    path = _find_output(data_dir, run)
-    if not path:
-        return
-    with _open_output(path) as file:
-        while chunk := file.read(MAX_OUTPUT_PART_BYTES):
-            yield chunk
+    if path := _find_output(data_dir, run):
+        with _open_output(path) as file:
+            while chunk := file.read(MAX_OUTPUT_PART_BYTES):
+                yield chunk
 
 
 def output_tail(data_dir: Path, run: DsariRun, size: int) -> bytes | None:
@@ -76,30 +74,18 @@ def _find_output(data_dir: Path, run: DsariRun) -> str:
 
 @contextmanager
 def _open_output(path: str) -> Generator[IO[bytes]]:
+    errors: tuple[type[Exception], ...] = (OSError, EOFError, ImportError, zlib.error)
+    open_file: Callable[[str, str], Any] = gzip.open if path.endswith(".gz") else open
     try:
-        with _open(path) as file:
+        if path.endswith(".xz"):
+            import lzma  # some builds of Python lack it, and they must still be able to read other outputs
+
+            open_file = lzma.open
+            errors += (lzma.LZMAError,)
+        with open_file(path, "rb") as file:
             yield file
-    except (OSError, EOFError, ImportError, zlib.error) as error:
+    except errors as error:
         raise DsariOutputError(f"{path} can't be read: {error}") from error
-
-
-def _open(path: str) -> AbstractContextManager[IO[bytes]]:
-    if path.endswith(".gz"):
-        return cast("IO[bytes]", gzip.open(path))
-    if path.endswith(".xz"):
-        return _open_xz(path)
-    return open(path, "rb")
-
-
-@contextmanager
-def _open_xz(path: str) -> Generator[IO[bytes]]:
-    import lzma  # some builds of Python lack it, and they must still be able to read other outputs
-
-    try:
-        with lzma.open(path) as file:
-            yield file
-    except lzma.LZMAError as error:
-        raise OSError(str(error)) from error
 
 
 # ---- Turns runs of dsari into executions for `POST /v1/jobs/{job}/executions`, with their whole output.
@@ -146,8 +132,9 @@ def convert_run(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     }
     if run.trigger_data == run.run_data == "{}":
         return document, ()
-    document |= _trigger_fields(_parse_data(run.trigger_data))
-    if "return_data" in (run_data := _parse_data(run.run_data)):
+    # dsari writes NaN and infinite numbers, which JSON does not have. They are kept as text.
+    document |= _trigger_fields(json.loads(run.trigger_data, parse_constant=str))
+    if "return_data" in (run_data := json.loads(run.run_data, parse_constant=str)):
         document["return_data"] = run_data["return_data"]
     try:
         parse_execution(document, run.job)
@@ -156,11 +143,6 @@ def convert_run(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
         left_out = tuple(f"{run.id}: {field} {message}" for field, message in error.errors)
         return {name: value for name, value in document.items() if name not in fields}, left_out
     return document, ()
-
-
-def _parse_data(text: str) -> dict[str, Any]:
-    # Python writes NaN and infinite numbers, which JSON does not have.
-    return json.loads(text, parse_constant=str)
 
 
 def _trigger_fields(data: dict[str, Any]) -> Json:

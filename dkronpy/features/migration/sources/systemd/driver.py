@@ -69,11 +69,10 @@ DRIVER: Final = SystemdDriver()
 
 def _observe(subject: MigratingJob) -> Observation:
     name = subject.job.name
-    counterpart = subject.counterpart
     until = time.time_ns() - _JOURNAL_LAG_NS
     try:
-        manager = ServiceManager(counterpart.user)
-        timer = manager.read_timer(counterpart.name)
+        manager = ServiceManager(subject.counterpart.user)
+        timer = manager.read_timer(subject.counterpart.name)
         if timer.is_missing:
             return Observation(name, subject.since, max(subject.since, until), absent=True)
         timing = timer.timing()
@@ -86,7 +85,7 @@ def _observe(subject: MigratingJob) -> Observation:
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
     runs = log.scheduled_runs(timing, since - timing.max_start_delay, active=timer.is_active)
-    return _build_observation(name, since, until, runs, timing)
+    return _to_observation(name, since, until, runs, timing)
 
 
 def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
@@ -103,27 +102,21 @@ def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zon
         return None
     log = TimerLog.from_entries(unit_entries, counterpart.name, user=user)
     runs = log.scheduled_runs(timing, entries[0].time - timing.max_start_delay, active=True)
-    return _build_observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
+    return _to_observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
 
 
 def _imported_timing(counterpart: Counterpart, zone: str) -> TimerTiming:
     """Parse the timer's settings as the import stored them: `OnCalendar=daily; AccuracySec=1h`. Raises ValueError."""
     pairs = [(key, text) for key, _, text in (setting.partition("=") for setting in counterpart.schedule.split("; "))]
     settings = {"Unit": f"{counterpart.name.removesuffix('.timer')}.service", "AccuracySec": "1min", **dict(pairs)}
-    return TimerTiming(
-        settings["Unit"],
-        tuple(parse_on_calendar(text) for key, text in pairs if key == "OnCalendar"),
-        zone,
-        sum(parse_time_span(settings.get(key, "0")) for key in ("AccuracySec", "RandomizedDelaySec")),
-        relative="OnCalendar" not in settings
-        or any(key in TRIGGER_SETTINGS and key != "OnCalendar" for key in settings),
-        persistent=as_bool(settings.get("Persistent", "")) is True,
-    )
+    calendars = tuple(parse_on_calendar(text) for key, text in pairs if key == "OnCalendar")
+    delay = sum(parse_time_span(settings.get(key, "0")) for key in ("AccuracySec", "RandomizedDelaySec"))
+    relative = settings.keys() & TRIGGER_SETTINGS != {"OnCalendar"}
+    persistent = as_bool(settings.get("Persistent", "")) is True
+    return TimerTiming(settings["Unit"], calendars, zone, delay, relative, persistent)
 
 
-def _build_observation(
-    job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: TimerTiming
-) -> Observation:
+def _to_observation(job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: TimerTiming) -> Observation:
     zones = {calendar.zone or timing.zone for calendar in timing.calendars}
     within = tuple(run for run in runs if since < run.started <= until)
     return Observation(job, since, max(since, until), within, timezone=zones.pop() if len(zones) == 1 else "")

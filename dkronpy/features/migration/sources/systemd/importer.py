@@ -15,52 +15,29 @@ from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
+from dkronpy.features.migration.importer import imported_job
 from dkronpy.features.migration.importer.changes import ChangeKind
-from dkronpy.features.migration.importer.imported_job import (
-    UNLIMITED_CATCHUP_WINDOW,
-    ImportedJob,
-    JobDraft,
-    SourceFires,
-)
 from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.systemd import unit_files
 from dkronpy.features.migration.sources.systemd.oncalendar import OnCalendar, parse_on_calendar
 from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander
-from dkronpy.features.migration.sources.systemd.unit_files import (
-    TRIGGER_SETTINGS,
-    SystemdUnit,
-    UnitError,
-    UnitSetting,
-    parse_time_span,
-    reject_quotes,
-)
+from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, UnitSetting
 from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS, UnitSearchPath, find_search_path
 from dkronpy.features.migration.sources.systemd.unit_service import add_service, report_left_out
 
-_SUPPORTED_SETTINGS: Final = frozenset(
-    {
-        *TRIGGER_SETTINGS,
-        "Unit",
-        "RandomizedDelaySec",
-        "FixedRandomDelay",
-        "RandomizedOffsetSec",
-        "Persistent",
-        "AccuracySec",
-    }
-)
-_TIMING_SETTINGS: Final = (*TRIGGER_SETTINGS, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
+_TIMING_SETTINGS: Final = (*unit_files.TRIGGER_SETTINGS, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
 """The settings that are needed to recognise a timer's runs in a copy of the journal."""
-_STARTUP_SETTINGS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
-_INTERVAL_SETTINGS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
+_SUPPORTED_SETTINGS: Final = frozenset({*_TIMING_SETTINGS, "FixedRandomDelay", "RandomizedOffsetSec"})
 _EVENT_SETTINGS: Final = ("OnClockChange", "OnTimezoneChange")
 
 
-def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[ImportedJob]:
+def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[imported_job.ImportedJob]:
     """Return the job of each timer, as systemd would load it: a file in /etc replaces one in /usr/lib. Its service must
     be in the same directory or in one of systemd's on the same machine. A name alone is a timer of this machine.
 
     Raises OSError if a timer can't be read."""
     names = UniqueNameGenerator(prefix)
-    jobs: list[ImportedJob] = []
+    jobs: list[imported_job.ImportedJob] = []
     seen: set[Path] = set()
     for argument in paths:
         by_name = str(argument) == argument.name and not os.path.lexists(argument)
@@ -70,7 +47,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[Importe
         if unit in seen:
             continue
         seen.add(unit)
-        draft = JobDraft(names.generate(argument.stem), "systemd", str(path))
+        draft = imported_job.JobDraft(names.generate(argument.stem), "systemd", str(path))
         try:
             if argument.suffix != ".timer":
                 raise UnitError(f"{argument} is not a timer: name files that end with .timer")
@@ -84,7 +61,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[Importe
     return jobs
 
 
-def _convert_timer(draft: JobDraft, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs) -> None:
+def _convert_timer(draft: imported_job.JobDraft, timer: SystemdUnit, search_path: UnitSearchPath, now: TimeNs) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = SpecifierExpander(timer)
@@ -127,34 +104,32 @@ def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: Speci
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
-def _set_schedule(draft: JobDraft, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
-    settings = {key: values for key in TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
+def _set_schedule(draft: imported_job.JobDraft, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs) -> None:
+    settings = {key: values for key in unit_files.TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
+    expressions = settings.get("OnCalendar", ())
     calendars = [
-        each.read(lambda text: parse_on_calendar(reject_quotes(expand(text))))
-        for each in settings.get("OnCalendar", ())
+        each.read(lambda text: parse_on_calendar(unit_files.reject_quotes(expand(text)))) for each in expressions
     ]
     entries = [(text, calendar.zone) for calendar in calendars for text in calendar.to_schedules(now)]
     machine_zone = timer.machine.read_copied_zone()
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
-        draft.add_change(
-            ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd"
-        )
+        note = "all times of its OnCalendar have passed, so the job never fires, as in systemd"
+        draft.add_change(ChangeKind.PAST, note)
     elif not all(calendar.zone for calendar in calendars):
         zone_text = f"its machine's ({machine_zone})" if machine_zone else "its machine's"
         text = f"it has no time zone: systemd used {zone_text}, and this server uses its own ({local_zone()})"
         draft.add_change(ChangeKind.ZONE, text)
-    repeats = [each for key in _INTERVAL_SETTINGS for each in settings.get(key, ())]
+    repeats = [each for key in unit_files.INTERVAL_SETTINGS for each in settings.get(key, ())]
     entries += [(_convert_interval(draft, each), "") for each in repeats]
-    starts = [key for key in _STARTUP_SETTINGS if key in settings]
-    if starts:
+    if starts := [key for key in unit_files.STARTUP_SETTINGS if key in settings]:
         text = f"{', '.join(starts)}: jobs can't run when the machine, systemd or a timer starts"
-        draft.add_change(
-            ChangeKind.LEFT_OUT if entries else ChangeKind.NO_TIMES,
-            text if entries else f"{text}: it becomes @manually",
-        )
+        if entries:
+            draft.add_change(ChangeKind.LEFT_OUT, text)
+        else:
+            draft.add_change(ChangeKind.NO_TIMES, f"{text}: it becomes @manually")
     if len(entries) > 1:
         draft.document["schedules"] = [{"schedule": text, "timezone": zone} for text, zone in entries]
     else:
@@ -162,45 +137,41 @@ def _set_schedule(draft: JobDraft, timer: SystemdUnit, expand: SpecifierExpander
         draft.document |= {"schedule": text, "timezone": zone}
     delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
-        draft.document["catchup"] = {"window": UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
+        draft.document["catchup"] = {"window": imported_job.UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
     if not repeats and not delayed:
         draft.source_fires = _source_fires(calendars, machine_zone)
 
 
-def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> SourceFires:
+def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> imported_job.SourceFires:
     return lambda after, count: sorted({time for each in calendars for time in each.fires(after, count, zone)})[:count]
 
 
-def _convert_interval(draft: JobDraft, setting: UnitSetting) -> str:
+def _convert_interval(draft: imported_job.JobDraft, setting: UnitSetting) -> str:
     """Return the `@every` schedule that replaces an interval counted from the unit's last start or end."""
-    span = max(setting.read(parse_time_span) // SECOND, 1) * SECOND
+    span = max(setting.read(unit_files.parse_time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
     shown = f"{setting.key}={setting.text}"
-    draft.add_change(
-        ChangeKind.EVERY, f"{shown} counted from {since}; here it counts from 1970, so runs and restarts shift nothing"
-    )
+    note = f"{shown} counted from {since}; here it counts from 1970, so runs and restarts shift nothing"
+    draft.add_change(ChangeKind.EVERY, note)
     return f"@every {format_duration(span)}"
 
 
-def _set_spread(draft: JobDraft, timer: SystemdUnit) -> bool:
+def _set_spread(draft: imported_job.JobDraft, timer: SystemdUnit) -> bool:
     """Convert the timer's random delays into the job's `spread`. Return whether the timer has any."""
+    delay_settings = ("RandomizedDelaySec", "RandomizedOffsetSec")
     spans = {
-        key: timer.last("Timer", key, "0").read(parse_time_span) // SECOND * SECOND
-        for key in ("RandomizedDelaySec", "RandomizedOffsetSec")
+        key: timer.last("Timer", key, "0").read(unit_files.parse_time_span) // SECOND * SECOND for key in delay_settings
     }
     keys = [key for key, span in spans.items() if span]
     if keys:
         draft.document["spread"] = format_duration(sum(spans.values()))
         fixed = keys == ["RandomizedOffsetSec"] or _is_true(timer, "FixedRandomDelay")
         how = "depended on the timer and the machine" if fixed else "changed for each fire"
-        draft.add_change(
-            ChangeKind.CHANCE, f"{' and '.join(keys)} {how}; here it is derived from the job's name and never changes"
-        )
+        note = f"{' and '.join(keys)} {how}; here it is derived from the job's name and never changes"
+        draft.add_change(ChangeKind.CHANCE, note)
     if accuracy := timer.last("Timer", "AccuracySec").text:
-        draft.add_change(
-            ChangeKind.MEANING,
-            f"AccuracySec={accuracy} let systemd start it later to save power; here it starts on time",
-        )
+        note = f"AccuracySec={accuracy} let systemd start it later to save power; here it starts on time"
+        draft.add_change(ChangeKind.MEANING, note)
     return bool(keys)
 
 

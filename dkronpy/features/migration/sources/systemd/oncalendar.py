@@ -26,14 +26,9 @@ _NAMED_EXPRESSIONS: Final = {
     "daily": "*-*-* 00:00:00",
     "monthly": "*-*-01 00:00:00",
     "weekly": "Mon *-*-* 00:00:00",
-    "yearly": "*-01-01 00:00:00",
-    "annually": "*-01-01 00:00:00",
-    "anually": "*-01-01 00:00:00",  # systemd takes this spelling too
+    **dict.fromkeys(("yearly", "annually", "anually"), "*-01-01 00:00:00"),  # systemd accepts the misspelling, too
     "quarterly": "*-01,04,07,10-01 00:00:00",
-    "biannually": "*-01,07-01 00:00:00",
-    "bi-annually": "*-01,07-01 00:00:00",
-    "semiannually": "*-01,07-01 00:00:00",
-    "semi-annually": "*-01,07-01 00:00:00",
+    **dict.fromkeys(("biannually", "bi-annually", "semiannually", "semi-annually"), "*-01,07-01 00:00:00"),
 }
 _WEEKDAY_NAMES: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _RRULE_WEEKDAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
@@ -110,7 +105,9 @@ class OnCalendar:
         spans = [[year for _, year in group] for _, group in groupby(enumerate(years), lambda pair: pair[1] - pair[0])]
         spans = [span for span in spans if replace(self, years=frozenset(span)).fires(now, 1)]
         if len(spans) > _MAX_SCHEDULES and len(gaps := {after - before for before, after in pairwise(years)}) == 1:
-            return [f"DTSTART:{years[0]}0101T000000 RRULE:{self._to_yearly_rule(*gaps)}"]
+            # A yearly rule must name all parts, because the others would come from the start date.
+            rule = ";".join([f"FREQ=YEARLY;INTERVAL={gaps.pop()}", *self._rule_parts(explicit=True)])
+            return [f"DTSTART:{years[0]}0101T000000 RRULE:{rule}"]
         if len(spans) > _MAX_SCHEDULES:
             raise OnCalendarError(f"its years need more than {_MAX_SCHEDULES} schedules: name fewer years")
         return [
@@ -148,10 +145,6 @@ class OnCalendar:
         frequency = next((name for values, name in units if not values), "DAILY")
         return ";".join([f"FREQ={frequency}", *self._rule_parts(explicit=False)])
 
-    def _to_yearly_rule(self, step: int) -> str:
-        """Return a rule for every `step`-th year. It names all parts, because others would come from the start date."""
-        return ";".join([f"FREQ=YEARLY;INTERVAL={step}", *self._rule_parts(explicit=True)])
-
     def _rule_parts(self, *, explicit: bool) -> list[str]:
         """Return the BY… parts of a rule. With `explicit`, a part that allows any value lists all values."""
         days = [-day for day in self.days] if self.from_end else self.days
@@ -171,7 +164,7 @@ def parse_on_calendar(text: str) -> OnCalendar:
     words = text.split()
     if len(words) == 1 and words[0].startswith("@"):
         return _parse_epoch(words[0][1:])
-    zone = _parse_zone(words.pop()) if len(words) > 1 and not _is_part(words[-1]) else ""
+    zone = _parse_zone(words.pop()) if len(words) > 1 and not _is_weekday_date_or_time(words[-1]) else ""
     if len(words) == 1 and words[0].lower() in _NAMED_EXPRESSIONS:
         words = _NAMED_EXPRESSIONS[words[0].lower()].split()
     weekdays = frozenset[int]()
@@ -180,9 +173,8 @@ def parse_on_calendar(text: str) -> OnCalendar:
     date_text = words.pop(0) if words and "-" in words[0] else "*-*-*"
     time_text = words.pop(0) if words and ":" in words[0] else "00:00:00"
     if words or not text.strip():
-        raise OnCalendarError(
-            f"{text!r} is not a calendar expression: write weekdays, a date and a time, such as Mon *-*-1 12:00"
-        )
+        fix = "write weekdays, a date and a time, such as Mon *-*-1 12:00"
+        raise OnCalendarError(f"{text!r} is not a calendar expression: {fix}")
     years, months, days, from_end = _parse_date(date_text)
     clock = time_text.split(":")
     if len(clock) not in (2, 3):
@@ -199,7 +191,7 @@ def _parse_epoch(text: str) -> OnCalendar:
     return parse_on_calendar(f"{datetime.fromtimestamp(int(text), UTC):%Y-%m-%d %H:%M:%S} UTC")
 
 
-def _is_part(word: str) -> bool:
+def _is_weekday_date_or_time(word: str) -> bool:
     is_weekday = bool(_WEEKDAYS_PATTERN.fullmatch(word)) and word[:3].lower() in _WEEKDAY_ABBREVIATIONS
     return is_weekday or word[0] in "*0123456789"
 

@@ -63,16 +63,12 @@ class TimerState(NamedTuple):
     def timing(self) -> TimerTiming:
         """Return when the timer triggers. Raises ValueError if that can't be computed."""
         properties = self.properties
-        return TimerTiming(
-            properties["Unit"],
-            tuple(parse_on_calendar(text) for _, text in _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])),
-            detect_host_zone(
-                None, Path("/etc/localtime"), Path("/etc/timezone")
-            ),  # systemd doesn't have the agent's TZ
-            sum(parse_time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec")),
-            relative=bool(self.events),
-            persistent=properties["Persistent"] == "yes",
-        )
+        entries = _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])
+        calendars = tuple(parse_on_calendar(text) for _, text in entries)
+        zone = detect_host_zone(None, Path("/etc/localtime"), Path("/etc/timezone"))  # systemd lacks the agent's TZ
+        delay = sum(parse_time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec"))
+        persistent = properties["Persistent"] == "yes"
+        return TimerTiming(properties["Unit"], calendars, zone, delay, bool(self.events), persistent)
 
 
 def _parse_time(text: str) -> TimeNs:
@@ -155,20 +151,14 @@ class ServiceManager:
     def _run(self, *command: str, as_user: bool = True) -> str:
         # The output is parsed, so it must not depend on the agent's time zone or language.
         environment = {"PATH": os.environ.get("PATH", os.defpath), "TZ": "UTC", "LC_ALL": "C"}
-        identity: dict[str, Any] = {}
+        options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "capture_output": True, "timeout": _TIMEOUT_SECONDS}
         if as_user and (user := self._user):
             environment |= {"HOME": user.pw_dir, "XDG_RUNTIME_DIR": f"/run/user/{user.pw_uid}"}
             if user.pw_uid != os.geteuid():
-                identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": ()}
+                options |= {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": ()}
         try:
             process: subprocess.CompletedProcess[bytes] = subprocess.run(
-                command,
-                env=environment,
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                timeout=_TIMEOUT_SECONDS,
-                check=False,
-                **identity,
+                command, env=environment, check=False, **options
             )
         except OSError as error:
             raise SystemctlError(f"cannot run {command[0]}: {error.strerror}") from error

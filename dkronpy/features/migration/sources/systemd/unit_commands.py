@@ -32,10 +32,8 @@ class SpecifierExpander:
         values |= {"T": "/tmp", "V": "/var/tmp"}
         values["f"] = "/" + _unescape(instance if at else prefix).lstrip("/")
         if owner := unit.owner:
-            home = owner.home
-            uid = owner.uid
-            values |= {"h": home, "E": f"{home}/.config", "C": f"{home}/.cache", "t": f"/run/user/{uid}"}
-            values |= {"u": owner.name, "U": str(uid)}
+            values |= {"h": owner.home, "E": f"{owner.home}/.config", "C": f"{owner.home}/.cache"}
+            values |= {"u": owner.name, "U": str(owner.uid), "t": f"/run/user/{owner.uid}"}
         elif str(path.parent.absolute()).endswith(tuple(map(str, SYSTEM_UNIT_DIRS))):  # other units may be a user's
             values |= {"h": "/root", "E": "/etc", "C": "/var/cache", "S": "/var/lib", "L": "/var/log", "t": "/run"}
             values |= {"u": "root", "U": "0", "g": "root", "G": "0"}

@@ -14,14 +14,9 @@ from dkronpy.features.migration.importer.machines import LOCAL_MACHINE, MachineU
 
 # ---- Reads systemd's unit files, as `systemd.syntax(7)` defines them.
 
-TRIGGER_SETTINGS: Final = (
-    "OnCalendar",
-    "OnActiveSec",
-    "OnBootSec",
-    "OnStartupSec",
-    "OnUnitActiveSec",
-    "OnUnitInactiveSec",
-)
+STARTUP_SETTINGS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
+INTERVAL_SETTINGS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
+TRIGGER_SETTINGS: Final = ("OnCalendar", *STARTUP_SETTINGS, *INTERVAL_SETTINGS)
 """The settings that say when a timer fires. An empty one clears them all."""
 WHITE_SPACE: Final = " \t\n\r"
 _Value = TypeVar("_Value")
@@ -118,6 +113,8 @@ def _join_lines(text: str) -> Iterator[tuple[int, str]]:
 # Source: systemd.syntax(7), systemd.service(5) and systemd.time(7).
 
 _ESCAPED_CHARS: Final = {**dict(zip("abfnrtvs", "\a\b\f\n\r\t\v ", strict=True)), "\\": "\\", '"': '"', "'": "'"}
+_NUMERIC_ESCAPES: Final = (("x", 2, 16, 0xFF), ("", 3, 8, 0xFF), ("u", 4, 16, 0x10FFFF), ("U", 8, 16, 0x10FFFF))
+_SEMICOLON_PATTERN: Final = re.compile(r"(\\?);(?:[ \t\n\r]+|$)")
 
 
 def split_words(text: str) -> list[str]:
@@ -146,9 +143,6 @@ def split_commands(text: str) -> list[list[str]]:
             word, position = _read_word(text, position, strict=False)
             commands[-1].append(word)
     return [words for words in commands if words]
-
-
-_SEMICOLON_PATTERN: Final = re.compile(r"(\\?);(?:[ \t\n\r]+|$)")
 
 
 def _skip_space(text: str, position: int) -> int:
@@ -188,12 +182,7 @@ def _read_escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]
     char = text[position : position + 1]
     if char and char in _ESCAPED_CHARS:
         return _ESCAPED_CHARS[char].encode(), position + 1
-    for prefix, length, base, maximum in (
-        ("x", 2, 16, 255),
-        ("", 3, 8, 255),
-        ("u", 4, 16, 0x10FFFF),
-        ("U", 8, 16, 0x10FFFF),
-    ):
+    for prefix, length, base, maximum in _NUMERIC_ESCAPES:
         digits = text[position + len(prefix) : position + len(prefix) + length]
         if text.startswith(prefix, position) and re.fullmatch(rf"[0-9a-fA-F]{{{length}}}", digits):
             try:
@@ -234,17 +223,13 @@ def parse_time_span(text: str) -> DurationNs:
 
 _SPAN_PATTERN: Final = re.compile(r"(\d+(?:\.\d+)?|\.\d+)(?![\d.])\s*([a-zA-Zµμ]*)", re.ASCII)
 _SECONDS_PER_UNIT: Final = {
-    unit: seconds
-    for names, seconds in (
-        ("us usec µs μs", 1e-6),
-        ("ms msec", 1e-3),
-        ("s sec second seconds", 1.0),
-        ("m min minute minutes", 60.0),
-        ("h hr hour hours", 3600.0),
-        ("d day days", 86400.0),
-        ("w week weeks", 7 * 86400.0),
-        ("M month months", 2629800.0),
-        ("y year years", 31557600.0),
-    )
-    for unit in names.split()
-} | {"": 1.0}
+    **dict.fromkeys(("us", "usec", "µs", "μs"), 1e-6),
+    **dict.fromkeys(("ms", "msec"), 1e-3),
+    **dict.fromkeys(("", "s", "sec", "second", "seconds"), 1.0),
+    **dict.fromkeys(("m", "min", "minute", "minutes"), 60.0),
+    **dict.fromkeys(("h", "hr", "hour", "hours"), 3600.0),
+    **dict.fromkeys(("d", "day", "days"), 86400.0),
+    **dict.fromkeys(("w", "week", "weeks"), 7 * 86400.0),
+    **dict.fromkeys(("M", "month", "months"), 2629800.0),
+    **dict.fromkeys(("y", "year", "years"), 31557600.0),
+}

@@ -108,9 +108,8 @@ class TimerLog:
         # itself, as in old versions.
         named = entry.fields.get("_SYSTEMD_INVOCATION_ID", "")
         writers = (named,) if named and not user else (named, self._invocation)
-        self._outputs[writers] = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"[
-            -OUTPUT_TAIL_CHARS:
-        ]
+        output = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"
+        self._outputs[writers] = output[-OUTPUT_TAIL_CHARS:]
 
     def _assign_outputs(self) -> None:
         for writers, text in self._outputs.items():
@@ -138,14 +137,11 @@ class TimerLog:
         if kind == _RESTART_ID:
             self._is_restarting = True
         elif kind == _EXITED_ID and entry.fields.get("EXIT_CODE") == "exited" and run.exit_code is None:
-            self._update_last_run(exit_code=int(entry.fields.get("EXIT_STATUS", 0)))
+            self.runs[-1] = replace(run, exit_code=int(entry.fields.get("EXIT_STATUS", 0)))
         elif kind == _FAILED_ID:
-            self._update_last_run(finished=entry.time, success=False)
+            self.runs[-1] = replace(run, finished=entry.time, success=False)
         elif kind == _SUCCEEDED_ID and run.finished is None:
-            self._update_last_run(finished=entry.time, success=True, exit_code=run.exit_code or 0)
-
-    def _update_last_run(self, **fields: object) -> None:
-        self.runs[-1] = replace(self.runs[-1], **fields)
+            self.runs[-1] = replace(run, finished=entry.time, success=True, exit_code=run.exit_code or 0)
 
     def last_trigger(self, booted: TimeNs) -> TimeNs:
         """Return when a timer that is now stopped last started its service, or 0. If no stop is logged, the timer is
@@ -166,9 +162,8 @@ class TimerLog:
                 next_fire = next(fires, None)
             if run.started and self._active_at(run.started, otherwise=active):
                 recently = run.started - timing.max_start_delay
-                catches_up = timing.persistent and any(
-                    max(recently, previous.started) < start <= run.started for start in self.starts
-                )
+                earliest = max(recently, previous.started)
+                catches_up = timing.persistent and any(earliest < start <= run.started for start in self.starts)
                 # A fire during a run is triggered when that ends.
                 if fire is not None and (catches_up or max(fire, previous.finished or 0) >= recently):
                     yield replace(run, fire=fire)

@@ -12,28 +12,11 @@ from dkronpy.features.migration.importer.machines import DEV_NULL, LOCAL_MACHINE
 from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, parse_unit
 from dkronpy.util.files.text import FormatError
 
-SYSTEM_UNIT_DIRS: Final = tuple(
-    Path(text)
-    for text in (
-        "/etc/systemd/system",
-        "/run/systemd/system",
-        "/usr/local/lib/systemd/system",
-        "/usr/lib/systemd/system",
-        "/lib/systemd/system",
-    )
-)
+_SYSTEM_PREFIXES: Final = ("/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib")
+SYSTEM_UNIT_DIRS: Final = tuple(Path(prefix, "systemd/system") for prefix in _SYSTEM_PREFIXES)
 """Where systemd looks for units, first match first."""
-_USER_UNIT_DIRS: Final = tuple(
-    Path(text)
-    for text in (
-        "/etc/systemd/user",
-        "/run/systemd/user",
-        "/usr/local/share/systemd/user",
-        "/usr/share/systemd/user",
-        "/usr/local/lib/systemd/user",
-        "/usr/lib/systemd/user",
-    )
-)
+_USER_PREFIXES: Final = ("/etc", "/run", "/usr/local/share", "/usr/share", "/usr/local/lib", "/usr/lib")
+_USER_UNIT_DIRS: Final = tuple(Path(prefix, "systemd/user") for prefix in _USER_PREFIXES)
 _HOME_UNIT_DIRS: Final = (".config/systemd/user", ".local/share/systemd/user")
 
 
@@ -88,9 +71,8 @@ class UnitSearchPath(NamedTuple):
         """Return what to read for a path. Raises UnitError if it is a link to a file that was not copied."""
         file = self.machine.resolve(path)
         if self.machine.is_copy and not file.exists() and self._exists(path):
-            raise UnitError(
-                f"{path} is a link to {self.machine.to_original_path(file)}, which the copy lacks: copy it to {file}"
-            )
+            original = self.machine.to_original_path(file)
+            raise UnitError(f"{path} is a link to {original}, which the copy lacks: copy it to {file}")
         target = Path(os.path.realpath(path))
         if len(self.folders) == 1 and any(map(target.is_relative_to, (*SYSTEM_UNIT_DIRS, *_USER_UNIT_DIRS))):
             raise UnitError(f"{path} is a link to this machine's {target}: put the file itself there, or name that one")

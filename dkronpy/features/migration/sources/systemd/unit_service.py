@@ -11,20 +11,9 @@ from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.imported_job import JobDraft, build_argv_config, build_shell_config
 from dkronpy.features.migration.importer.lines import read_source_text
-from dkronpy.features.migration.sources.systemd.unit_commands import (
-    VARIABLE_NAME_PATTERN,
-    SpecifierExpander,
-    UnitCommand,
-    parse_commands,
-    splits_alike,
-)
-from dkronpy.features.migration.sources.systemd.unit_files import (
-    SystemdUnit,
-    UnitError,
-    parse_time_span,
-    reject_quotes,
-    split_words,
-)
+from dkronpy.features.migration.sources.systemd import unit_commands, unit_files
+from dkronpy.features.migration.sources.systemd.unit_commands import SpecifierExpander, UnitCommand
+from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError
 from dkronpy.util.files.text import FormatError
 
 # ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
@@ -73,13 +62,9 @@ def parse_environment_file(text: str, path: Path) -> dict[str, str]:
 #
 # Source: systemd.service(5) and systemd.exec(5).
 
-_SUPPORTED_SETTINGS: Final = frozenset(
-    {
-        *("Type", "Environment", "EnvironmentFile", "User", "Group", "WorkingDirectory"),
-        *("TimeoutStartSec", "TimeoutSec", "RuntimeMaxSec", "MemoryMax", "TimeoutStopSec"),
-    }
-)
-"""The settings that have an equivalent in a job, besides the `Exec…` commands."""
+_LIMIT_SETTINGS: Final = frozenset({"TimeoutStartSec", "TimeoutSec", "RuntimeMaxSec", "MemoryMax", "TimeoutStopSec"})
+_PROCESS_SETTINGS: Final = ("Type", "Environment", "EnvironmentFile", "User", "Group", "WorkingDirectory")
+"""These settings, the limits above and the `Exec…` commands have an equivalent in a job."""
 _DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "SourcePath"})
 """Settings that are purely descriptive, so that dropping them isn't reported."""
 
@@ -88,21 +73,19 @@ def add_service(draft: JobDraft, service: SystemdUnit) -> None:
     """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
     expand = SpecifierExpander(service)
     before: list[str] = []
-    if folder := service.last("Service", "WorkingDirectory").read(lambda text: reject_quotes(expand(text))):
+    if folder := service.last("Service", "WorkingDirectory").read(lambda text: unit_files.reject_quotes(expand(text))):
         optional = folder.startswith("-")
         path = folder.removeprefix("-")
         quoted_path = '"$HOME"' if path == "~" else shlex.quote(path)
         before.append(f"cd {quoted_path} || {'true' if optional else 'exit 200'}")
     env = _read_environment(draft, service, expand)
-    load_commands, from_files = _read_environment_files(draft, service, expand)
-    commands = _read_commands(service, expand, env, from_files)
+    load_commands, from_files = _read_environment_files(draft, service)
+    commands = _read_commands(service, env, from_files)
     if not service.all("Service", "ExecStart") or not commands:
         raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
     for word in (word for command in commands for word in command.dropped):
-        draft.add_change(
-            ChangeKind.MEANING,
-            f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job",
-        )
+        note = f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job"
+        draft.add_change(ChangeKind.MEANING, note)
     if load_commands:
         before.append("set -a")  # exports what the files set
     *first, final = commands
@@ -124,14 +107,13 @@ def add_service(draft: JobDraft, service: SystemdUnit) -> None:
     if any(command.optional for command in first):  # release 0.1 wrote the same in another way
         command = config["command"].replace(" || true\n", " || true || exit\n")
         draft.former_config = {**config, "command": command}
-    report_left_out(draft, service, "Service", _SUPPORTED_SETTINGS.union(_command_settings(service)))
+    report_left_out(draft, service, "Service", _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, _command_settings(service)))
 
 
 def _read_account(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
-    user, group = (
-        service.last("Service", key).read(lambda text: reject_quotes(expand(text))) for key in ("User", "Group")
-    )
+    user = service.last("Service", "User").read(lambda text: unit_files.reject_quotes(expand(text)))
+    group = service.last("Service", "Group").read(lambda text: unit_files.reject_quotes(expand(text)))
     if not user and service.owner:
         user = service.owner.name
     if not user:
@@ -147,54 +129,48 @@ def _read_environment(draft: JobDraft, service: SystemdUnit, expand: SpecifierEx
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
         ignored: list[str] = []
-        for word in setting.read(lambda text: [*map(expand, split_words(text))]):
+        for word in setting.read(lambda text: [*map(expand, unit_files.split_words(text))]):
             name, equals, value = word.partition("=")
-            if equals and VARIABLE_NAME_PATTERN.fullmatch(name):
+            if equals and unit_commands.VARIABLE_NAME_PATTERN.fullmatch(name):
                 env[name] = value
             else:
                 ignored.append(word)
         if ignored:
             reason = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
-            draft.add_change(
-                ChangeKind.LEFT_OUT, f"{setting.location}: systemd ignores {' '.join(ignored)[:80]!r}: {reason}"
-            )
+            note = f"{setting.location}: systemd ignores {' '.join(ignored)[:80]!r}: {reason}"
+            draft.add_change(ChangeKind.LEFT_OUT, note)
     return env
 
 
-def _read_environment_files(
-    draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander
-) -> tuple[list[str], dict[str, str]]:
+def _read_environment_files(draft: JobDraft, service: SystemdUnit) -> tuple[list[str], dict[str, str]]:
     """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
     for setting in service.all("Service", "EnvironmentFile"):
-        name = setting.read(expand)
+        name = setting.read(SpecifierExpander(service))
         label = f"EnvironmentFile={name}"
         path = name.removeprefix("-")  # which makes the file optional
         if path.startswith("/") and not re.search(r"[*?\[]", path):
             text = _read_file(service, path)
             lines.append(_load_file_command(path, text, optional=name != path))
             known |= parse_environment_file(text, service.machine.to_local_path(path))
-            draft.add_change(
-                ChangeKind.MEANING, f"{label}: each run reads it on its node with a shell, as the job's user"
-            )
+            note = f"{label}: each run reads it on its node with a shell, as the job's user"
+            draft.add_change(ChangeKind.MEANING, note)
         else:
             draft.add_change(ChangeKind.LEFT_OUT, f"{label} is not imported: name one file by its whole path")
     return lines, known
 
 
-def _read_commands(
-    service: SystemdUnit, expand: SpecifierExpander, env: dict[str, str], from_files: dict[str, str]
-) -> list[UnitCommand]:
+def _read_commands(service: SystemdUnit, env: dict[str, str], from_files: dict[str, str]) -> list[UnitCommand]:
     """Return the service's commands in order."""
     known = {name: value for name, value in env.items() if name not in from_files}
-    split = [name for name, value in from_files.items() if not splits_alike(value)]
+    split = [name for name, value in from_files.items() if not unit_commands.splits_alike(value)]
     commands: list[UnitCommand] = []
     for setting in (setting for key in _command_settings(service) for setting in service.all("Service", key)):
         if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
             reason = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
             raise UnitError(f"{setting.location}: {reason}: write the arguments here")
-        commands += setting.read(lambda text: parse_commands(text, expand, known))
+        commands += setting.read(lambda text: unit_commands.parse_commands(text, SpecifierExpander(service), known))
     return commands
 
 
@@ -207,25 +183,25 @@ def _command_settings(service: SystemdUnit) -> tuple[str, ...]:
 def _set_limits(draft: JobDraft, service: SystemdUnit, config: dict[str, Any]) -> None:
     kind = service.last("Service", "Type", "simple").text
     if kind not in ("simple", "exec", "oneshot", "idle"):
-        draft.add_change(
-            ChangeKind.MEANING, f"Type={kind}: here the run ends with its command, even if other processes continue"
-        )
+        note = f"Type={kind}: here the run ends with its command, even if other processes continue"
+        draft.add_change(ChangeKind.MEANING, note)
     start, stop = (
         service.last("Service", key) if service.all("Service", key) else service.last("Service", "TimeoutSec")
         for key in ("TimeoutStartSec", "TimeoutStopSec")
     )
     limits = [service.last("Service", "RuntimeMaxSec"), *([start] if kind == "oneshot" else [])]
-    spans = [setting.read(parse_time_span) for setting in limits if setting.text not in ("", "infinity")]
+    spans = [setting.read(unit_files.parse_time_span) for setting in limits if setting.text not in ("", "infinity")]
     if spans := [span for span in spans if span]:
         config["timeout"] = format_duration(min(spans))
-    config["kill_grace"] = format_duration(stop.read(parse_time_span)) if stop.text not in ("", "infinity") else "1m30s"
+    config["kill_grace"] = (
+        format_duration(stop.read(unit_files.parse_time_span)) if stop.text not in ("", "infinity") else "1m30s"
+    )
     memory = service.last("Service", "MemoryMax").text
     if match := re.fullmatch(r"(\d+)([KMGT]?)", memory, re.ASCII):
         config["mem_limit"] = f"{match[1]}{match[2]}B"
     elif memory not in ("", "infinity"):
-        draft.add_change(
-            ChangeKind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes"
-        )
+        note = f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes"
+        draft.add_change(ChangeKind.LEFT_OUT, note)
 
 
 def report_left_out(draft: JobDraft, unit: SystemdUnit, section: str, known: frozenset[str]) -> None:

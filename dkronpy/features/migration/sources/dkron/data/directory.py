@@ -12,9 +12,11 @@ import fcntl
 import mmap
 import os
 import re
+from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, BinaryIO, Final
+from pathlib import Path
+from typing import BinaryIO, Final
 
 import msgspec
 
@@ -23,10 +25,6 @@ from dkronpy.features.migration.importer.dump import DkronDump, DumpError
 from dkronpy.features.migration.sources.dkron.data import raft
 from dkronpy.features.migration.sources.dkron.data.state import DkronState
 from dkronpy.util.files import bolt
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-    from pathlib import Path
 
 _SNAPSHOT_NAME_PATTERN: Final = re.compile(r"(\d+)-(\d+)-(\d+)", re.ASCII)
 _API_IMPORT_COMMAND: Final = "dkron import dkron http://HOST:8080"
@@ -115,9 +113,8 @@ def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]])
         raise DumpError(f"{damage}, and the log does not have all that was in it: {_OTHER_SOURCE_HINT}")
     if not complete:
         raise DumpError(f"{file}: entry {replay.index + 1} is missing, and no snapshot covers it: {_OTHER_SOURCE_HINT}")
-    return DkronData(
-        replay.state.move_to_dump(replay.written), replay.term, replay.index, replay.voters, replay.written
-    )
+    dump = replay.state.move_to_dump(replay.written)
+    return DkronData(dump, replay.term, replay.index, replay.voters, replay.written)
 
 
 def _restore(snapshot: Path) -> _RaftReplay:
@@ -155,7 +152,9 @@ def _apply_log(replay: _RaftReplay, log: bytes | mmap.mmap, modified: TimeNs) ->
                 replay.voters = entry.servers().voters
         except (ValueError, msgspec.DecodeError) as error:
             raise ValueError(f"entry {entry.index} is damaged: {error}") from error
-        replay.term, replay.index, replay.written = entry.term, entry.index, entry.time or modified
+        replay.term = entry.term
+        replay.index = entry.index
+        replay.written = entry.time or modified
     return True
 
 
@@ -183,9 +182,8 @@ def _map_log(path: Path) -> Generator[bytes | mmap.mmap]:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise DumpError(
-                f"{path} is locked by a Dkron that still runs: stop it, or use {_API_IMPORT_COMMAND}"
-            ) from None
+            fix = f"stop it, or use {_API_IMPORT_COMMAND}"
+            raise DumpError(f"{path} is locked by a Dkron that still runs: {fix}") from None
         try:
             yield mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) if path.stat().st_size else b""
         finally:

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import base64
 import struct
-from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
+from collections.abc import Iterator
+from mmap import mmap
+from typing import Annotated, BinaryIO, Final
 
 import msgspec
 
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.sources.dkron.data.records import YEAR_ONE_SECONDS, protobuf_fields
 from dkronpy.util.files import bolt
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from mmap import mmap
 
 # ---- The log: a BoltDB file with entries in MessagePack.
 
@@ -73,7 +71,7 @@ def _unpack_bytes(raw: msgspec.Raw) -> bytes:
     return bytes(packed[_HEADER_BYTES.get(packed[0], 1) :])
 
 
-def log_entries(data: bytes | mmap, after: TimeNs) -> Iterator[RaftEntry]:
+def log_entries(data: bytes | mmap, after: int) -> Iterator[RaftEntry]:
     """Yield the entries after an index, in order. Raises ValueError."""
     for path, value in bolt.read_bolt_entries(data):
         if path[0] == b"logs" and (index := int.from_bytes(path[-1])) > after:

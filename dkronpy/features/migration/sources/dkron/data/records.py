@@ -7,15 +7,14 @@ messages as JSON. Fields have only been added since 2.0, and their numbers have 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+from functools import partial
+from typing import Annotated, Any, Final, TypeVar
 
 import msgspec
 
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, TimeNs
-
-if TYPE_CHECKING:
-    from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.dump import Json
 
 # ---- Protobuf's wire format.
 
@@ -34,11 +33,12 @@ def protobuf_fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
             value, offset = _read_varint(message, offset)
             yield tag >> 3, value - (value >> 63 << 64)  # a signed 64-bit number
             continue
-        if kind != _LENGTH_DELIMITED_TYPE and kind not in _FIXED_TYPE_BYTES:
+        if kind == _LENGTH_DELIMITED_TYPE:
+            size, offset = _read_varint(message, offset)
+        elif kind in _FIXED_TYPE_BYTES:
+            size = _FIXED_TYPE_BYTES[kind]
+        else:
             raise ValueError(f"field {tag >> 3} has the unknown type {kind}")
-        size, offset = (
-            _read_varint(message, offset) if kind == _LENGTH_DELIMITED_TYPE else (_FIXED_TYPE_BYTES[kind], offset)
-        )
         if offset + size > len(message):
             raise ValueError(f"field {tag >> 3} is cut off")
         yield tag >> 3, message[offset : offset + size]
@@ -65,27 +65,24 @@ def protobuf_field(message: bytes, number: int) -> bytes:
 
 
 _FieldReader = Callable[[Any], Any]
+_MessageFields = Mapping[int, tuple[str, _FieldReader]]
 
 
-def _message_reader(names: Mapping[int, tuple[str, _FieldReader]]) -> _FieldReader:
-    """Return a reader that turns a message into the object that Go writes for it in JSON."""
-
-    def read(message: bytes) -> Json:
-        record: Json = {}
-        for number, value in protobuf_fields(message):
-            if number in names:
-                name, reader = names[number]
-                part = reader(value)
-                # Lists and maps come as one field for each item.
-                if name in record and isinstance(part, list):
-                    record[name] += part
-                elif name in record and isinstance(part, dict):
-                    record[name] |= part
-                else:
-                    record[name] = part
-        return record
-
-    return read
+def _read_message(fields: _MessageFields, message: bytes) -> Json:
+    """Turn a message into the object that Go writes for it in JSON. `fields` has each number's name and reader."""
+    record: Json = {}
+    for number, value in protobuf_fields(message):
+        if number in fields:
+            name, reader = fields[number]
+            part = reader(value)
+            # Lists and maps come as one field for each item.
+            if name in record and isinstance(part, list):
+                record[name] += part
+            elif name in record and isinstance(part, dict):
+                record[name] |= part
+            else:
+                record[name] = part
+    return record
 
 
 def _read_text(value: bytes) -> str:
@@ -97,49 +94,45 @@ def _map_reader(reader: _FieldReader) -> _FieldReader:
 
 
 _TEXT_MAP_READER: Final = _map_reader(_read_text)
-_TIME_READER: Final = _message_reader({1: ("seconds", int), 2: ("nanos", int)})
-_OPTIONAL_TIME_READER: Final = _message_reader({1: ("has_value", bool), 2: ("time", _TIME_READER)})
-_JOB_READER: Final = _message_reader(
-    {
-        1: ("name", _read_text),
-        2: ("timezone", _read_text),
-        3: ("schedule", _read_text),
-        7: ("owner", _read_text),
-        8: ("owner_email", _read_text),
-        9: ("success_count", int),
-        10: ("error_count", int),
-        11: ("disabled", bool),
-        12: ("tags", _TEXT_MAP_READER),
-        13: ("retries", int),
-        14: ("dependent_jobs", lambda name: [_read_text(name)]),
-        15: ("parent_job", _read_text),
-        16: ("concurrency", _read_text),
-        17: ("executor", _read_text),
-        18: ("executor_config", _TEXT_MAP_READER),
-        19: ("status", _read_text),
-        20: ("metadata", _TEXT_MAP_READER),
-        23: ("next", _TIME_READER),
-        24: ("displayname", _read_text),
-        25: ("last_success", _OPTIONAL_TIME_READER),
-        26: ("last_error", _OPTIONAL_TIME_READER),
-        27: ("processors", _map_reader(_message_reader({1: ("config", _TEXT_MAP_READER)}))),
-        28: ("ephemeral", bool),
-        29: ("expires_at", _OPTIONAL_TIME_READER),
-        30: ("starts_at", _OPTIONAL_TIME_READER),
-    }
-)
-_EXECUTION_READER: Final = _message_reader(
-    {
-        1: ("job_name", _read_text),
-        2: ("success", bool),
-        3: ("output", lambda output: output),
-        4: ("node_name", _read_text),
-        5: ("group", int),
-        6: ("attempt", int),
-        7: ("started_at", _TIME_READER),
-        8: ("finished_at", _TIME_READER),
-    }
-)
+_TIME_READER: Final = partial(_read_message, {1: ("seconds", int), 2: ("nanos", int)})
+_OPTIONAL_TIME_READER: Final = partial(_read_message, {1: ("has_value", bool), 2: ("time", _TIME_READER)})
+_JOB_FIELDS: Final[_MessageFields] = {
+    1: ("name", _read_text),
+    2: ("timezone", _read_text),
+    3: ("schedule", _read_text),
+    7: ("owner", _read_text),
+    8: ("owner_email", _read_text),
+    9: ("success_count", int),
+    10: ("error_count", int),
+    11: ("disabled", bool),
+    12: ("tags", _TEXT_MAP_READER),
+    13: ("retries", int),
+    14: ("dependent_jobs", lambda name: [_read_text(name)]),
+    15: ("parent_job", _read_text),
+    16: ("concurrency", _read_text),
+    17: ("executor", _read_text),
+    18: ("executor_config", _TEXT_MAP_READER),
+    19: ("status", _read_text),
+    20: ("metadata", _TEXT_MAP_READER),
+    23: ("next", _TIME_READER),
+    24: ("displayname", _read_text),
+    25: ("last_success", _OPTIONAL_TIME_READER),
+    26: ("last_error", _OPTIONAL_TIME_READER),
+    27: ("processors", _map_reader(partial(_read_message, {1: ("config", _TEXT_MAP_READER)}))),
+    28: ("ephemeral", bool),
+    29: ("expires_at", _OPTIONAL_TIME_READER),
+    30: ("starts_at", _OPTIONAL_TIME_READER),
+}
+_EXECUTION_FIELDS: Final[_MessageFields] = {
+    1: ("job_name", _read_text),
+    2: ("success", bool),
+    3: ("output", lambda output: output),
+    4: ("node_name", _read_text),
+    5: ("group", int),
+    6: ("attempt", int),
+    7: ("started_at", _TIME_READER),
+    8: ("finished_at", _TIME_READER),
+}
 
 # ---- The records.
 
@@ -248,6 +241,6 @@ def decode_record(value: bytes, kind: type[_Record]) -> _Record:
     try:
         if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have
             return msgspec.json.decode(value, type=kind)
-        return msgspec.convert((_JOB_READER if kind is DkronJob else _EXECUTION_READER)(value), kind)
+        return msgspec.convert(_read_message(_JOB_FIELDS if kind is DkronJob else _EXECUTION_FIELDS, value), kind)
     except (msgspec.DecodeError, TypeError, RecursionError) as error:  # TypeError: a number in place of a text
         raise ValueError(str(error)) from error

@@ -9,15 +9,7 @@ from typing import Final
 
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import DkronDialect, DkronDump, Json
-from dkronpy.features.migration.sources.dkron.data.records import (
-    ZERO_TIME,
-    DkronExecution,
-    DkronJob,
-    OptionalTime,
-    ProtobufTime,
-    decode_record,
-    protobuf_field,
-)
+from dkronpy.features.migration.sources.dkron.data import records
 from dkronpy.features.migration.sources.dkron.importer import run_status
 from dkronpy.features.migration.sources.dkron.schedules import dkron_fires
 
@@ -38,8 +30,8 @@ class DkronState:
     """What a Dkron server has in memory."""
 
     def __init__(self) -> None:
-        self._jobs: dict[str, DkronJob] = {}
-        self._executions: defaultdict[str, dict[str, DkronExecution]] = defaultdict(dict)
+        self._jobs: dict[str, records.DkronJob] = {}
+        self._executions: defaultdict[str, dict[str, records.DkronExecution]] = defaultdict(dict)
         """By job and key. The job need not exist: it can be deleted while an execution starts."""
         self._scheduled_at: dict[str, TimeNs] = {}
         """The time at which each job got its schedule; 0 if the log does not say."""
@@ -49,11 +41,11 @@ class DkronState:
     def load(self, key: bytes, value: bytes) -> None:
         """Add a snapshot's record if it is a job or an execution. Raises ValueError."""
         if key.startswith((b"jobs:", b"jobs/")):
-            job = decode_record(value, DkronJob)
+            job = records.decode_record(value, records.DkronJob)
             self._jobs[job.name] = job
             self._is_version_2_0 = key.startswith(b"jobs/")
         elif key.startswith((b"executions:", b"executions/")):
-            self._store(decode_record(value, DkronExecution))
+            self._store(records.decode_record(value, records.DkronExecution))
 
     def apply(self, command: bytes, time: TimeNs) -> None:
         """Apply a command that was written at `time` (0 if unknown). Unknown commands are ignored, as Dkron ignores
@@ -63,15 +55,15 @@ class DkronState:
         message = command[1:]
         match command[0]:
             case DkronCommand.SET_JOB:
-                self._set_job(decode_record(message, DkronJob), time)
+                self._set_job(records.decode_record(message, records.DkronJob), time)
             case DkronCommand.DELETE_JOB:
-                self._delete_job(protobuf_field(message, 1).decode())
+                self._delete_job(records.protobuf_field(message, 1).decode())
             case DkronCommand.SET_EXECUTION:
-                self._set_execution(decode_record(message, DkronExecution))
+                self._set_execution(records.decode_record(message, records.DkronExecution))
             case DkronCommand.DELETE_EXECUTIONS:
-                self._clear(protobuf_field(message, 1).decode())
+                self._clear(records.protobuf_field(message, 1).decode())
             case DkronCommand.EXECUTION_DONE:
-                self._finish(decode_record(protobuf_field(message, 1), DkronExecution))
+                self._finish(records.decode_record(records.protobuf_field(message, 1), records.DkronExecution))
             case _:
                 pass
 
@@ -81,7 +73,7 @@ class DkronState:
         jobs: list[Json] = []
         executions: dict[str, tuple[Json, ...]] = {}
         for name, job in sorted(self._jobs.items()):
-            if job.next == ZERO_TIME:
+            if job.next == records.ZERO_TIME:
                 job.next = _first_fire(job, self._scheduled_at.get(name) or written)
             jobs.append(job.to_json())
             by_key = self._executions.pop(name, {})
@@ -90,11 +82,11 @@ class DkronState:
 
     # ---- Jobs.
 
-    def _set_job(self, job: DkronJob, time: TimeNs) -> None:
+    def _set_job(self, job: records.DkronJob, time: TimeNs) -> None:
         # The API checks everything else before it writes to the log.
         if not job.name or job.parent_job == job.name or (job.parent_job and job.parent_job not in self._jobs):
             return
-        old = self._jobs.get(job.name, DkronJob())
+        old = self._jobs.get(job.name, records.DkronJob())
         job.success_count = max(job.success_count, old.success_count)
         job.error_count = max(job.error_count, old.error_count)
         job.last_success = max(job.last_success, old.last_success)
@@ -105,7 +97,7 @@ class DkronState:
         if job.schedule == old.schedule:
             job.next = max(job.next, old.next)
         else:
-            job.next = ZERO_TIME
+            job.next = records.ZERO_TIME
             self._scheduled_at[job.name] = time
         self._jobs[job.name] = job
         if job.parent_job != old.parent_job:
@@ -124,7 +116,7 @@ class DkronState:
         for other in names:
             self._executions.pop(other, None)
 
-    def _leave_parent(self, job: DkronJob) -> None:
+    def _leave_parent(self, job: records.DkronJob) -> None:
         if parent := self._jobs.get(job.parent_job):
             parent.dependent_jobs = [name for name in parent.dependent_jobs if name != job.name]
 
@@ -133,24 +125,24 @@ class DkronState:
         if job := self._jobs.get(name):
             self._executions.pop(name, None)
             job.success_count = job.error_count = 0
-            job.last_success = job.last_error = OptionalTime()
+            job.last_success = job.last_error = records.OptionalTime()
             job.status = ""
 
     # ---- Executions.
 
-    def _store(self, execution: DkronExecution) -> None:
+    def _store(self, execution: records.DkronExecution) -> None:
         by_key = self._executions[execution.job_name]
         old = by_key.get(execution.key)
         if old is None or old.finished_at.seconds <= execution.finished_at.seconds:
             by_key[execution.key] = execution
 
-    def _set_execution(self, execution: DkronExecution) -> None:
+    def _set_execution(self, execution: records.DkronExecution) -> None:
         self._store(execution)
         by_key = self._executions[execution.job_name]
         while len(by_key) > MAX_EXECUTIONS_PER_JOB:
             del by_key[min(by_key.values(), key=lambda other: other.started_at).key]
 
-    def _finish(self, execution: DkronExecution) -> None:
+    def _finish(self, execution: records.DkronExecution) -> None:
         job = self._jobs.get(execution.job_name)
         if job is None:
             return
@@ -159,22 +151,22 @@ class DkronState:
         old = by_key.get(execution.key)
         is_new = old is None or old.finished_at != execution.finished_at
         self._store(execution)
-        finished = OptionalTime(has_value=True, time=execution.finished_at)
+        finished = records.OptionalTime(has_value=True, time=execution.finished_at)
         if is_new and execution.success:
-            job.success_count = job.success_count + 1
+            job.success_count += 1
             job.last_success = finished
         elif is_new:
-            job.error_count = job.error_count + 1
+            job.error_count += 1
             job.last_error = finished
         job.status = run_status({other.success for other in by_key.values() if other.group == execution.group})
 
 
-def _first_fire(job: DkronJob, after: TimeNs) -> ProtobufTime:
+def _first_fire(job: records.DkronJob, after: TimeNs) -> records.ProtobufTime:
     """Compute the `next` time of a job that has not run since it got its schedule. The log doesn't have that time."""
     if job.starts_at and job.starts_at.has_value and job.starts_at.time.ns > after:
         return job.starts_at.time
     try:
         times = dkron_fires(job.schedule, job.timezone, DkronDialect.V4, job=job.name, after=after, count=1)
     except ValueError:  # the job has a parent instead, or an invalid schedule that the import reports
-        return ZERO_TIME
-    return ProtobufTime(*divmod(times[0], SECOND)) if times else ZERO_TIME
+        return records.ZERO_TIME
+    return records.ProtobufTime(*divmod(times[0], SECOND)) if times else records.ZERO_TIME
