@@ -98,8 +98,6 @@ def parse_config(merged: MergedConfig) -> DsariConfig:
 
 
 class _DsariConfigReader:
-    """Reads a configuration, and collects problems and warnings."""
-
     def __init__(self, merged: MergedConfig) -> None:
         self.merged = merged
         self.problems: list[DsariProblem] = []

@@ -50,7 +50,6 @@ class MergedConfig:
 
 
 def default_directory() -> Path:
-    """Return the directory in which dsari looks by default."""
     if home := os.environ.get("DSARI_HOME"):
         return Path(home) / "etc"
     for name in _DEFAULT_DIRS:

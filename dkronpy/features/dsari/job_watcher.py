@@ -16,15 +16,16 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ConcurrencyGroup
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.dsari.config_files import directory_signature
 from dkronpy.features.dsari.jobs import JobDirectoryContent, load_job_directory
 from dkronpy.features.dsari.kinds import SOURCES
-from dkronpy.features.dsari.model import SourceReport, SourceState
-from dkronpy.features.dsari.sources import DirectoryVersions
+from dkronpy.features.dsari.model import RELEASE_OFFSET_NS, SourceRecord, SourceReport, SourceState
 from dkronpy.features.dsari.values import DsariConfigError
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.writing import Writer
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -97,7 +98,7 @@ class DirectoryJobWriter:
                 raise writing.JobError("name", f"a different job of this name exists outside this directory: {fix}")
         await self.catalog.jobs.put(job, by=self.by)
         if old is not None and old.removed_from:
-            log.info("job is back in its directory: enabled again", extra=self._log_fields(job.name))
+            log.info("job is back in its directory: enabled again", extra={"directory": self.source, "job": job.name})
 
     async def _remove(self, name: str) -> None:
         """Disable or delete a job. Fails if the store does, or if other jobs depend on a job that is to be deleted."""
@@ -112,7 +113,7 @@ class DirectoryJobWriter:
                     outcome = "disabled until it is back; its history is kept"
             except (writing.EditConflictError, writing.JobNotFoundError):
                 continue  # changed or deleted in the meantime
-            log.warning("job is no longer in its directory: %s", outcome, extra=self._log_fields(name))
+            log.warning("job is no longer in its directory: %s", outcome, extra={"directory": self.source, "job": name})
             return
 
     async def _define_group(self, name: str, slots: int) -> str:
@@ -139,7 +140,7 @@ class DirectoryJobWriter:
         else:
             old = group.value
             await writer.define(name, old.max, old.description, by=self.by, take=True, removed_from=self.source)
-        log.warning("concurrency group %s is no longer in its directory", name, extra=self._log_fields())
+        log.warning("concurrency group %s is no longer in its directory", name, extra={"directory": self.source})
 
     async def _write_each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
         """Call `write` for each job while the content is current. Retries jobs that need another one first, such as
@@ -164,13 +165,40 @@ class DirectoryJobWriter:
             remaining = list(deferred)
         return problems
 
-    def _log_fields(self, job: str = "") -> dict[str, str]:
-        return {"directory": self.source} | ({"job": job} if job else {})
-
 
 def _is_user_created(record: Job | ConcurrencyGroup) -> bool:
     """Whether a job or group has never belonged to a directory."""
     return not (record.source or record.removed_from)
+
+
+# ---- Decides which server's files apply if the servers have different versions of the directory.
+
+
+class DirectoryVersions(Writer):
+    """Stores the current version of each directory. The newest files win, and the larger digest breaks a tie."""
+
+    def is_current(self, directory: str, digest: str) -> bool:
+        """Whether the version with this digest is the current one, as far as this server knows."""
+        source = self._mirror.table(SOURCES).get(directory)
+        return source is not None and source.value.digest == digest
+
+    async def claim(self, directory: str, digest: str, modified_at: TimeNs, *, by: str, force: bool) -> bool:
+        """Make a version the current one, unless another server's is newer and `force` is false. Return whether the
+        version is current afterwards."""
+
+        def make(old: SourceRecord | None) -> SourceRecord:
+            changed = modified_at + RELEASE_OFFSET_NS
+            if old is not None:
+                if old.digest == digest:
+                    return old
+                if force or old.by == by:  # this server's earlier files are older, whatever their times say
+                    changed = max(changed, old.newest + 1)
+                elif (old.newest, old.digest) > (changed, digest):
+                    return old
+            return SourceRecord(digest, changed, self._now(), by)
+
+        _, record = await self._update(SOURCES, directory, make)
+        return record.digest == digest
 
 
 # ---- Notices when the directory changes.

@@ -10,14 +10,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
+from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
-from dkronpy.core.model.names import (
-    RECIPIENT_FIELDS,
-    UniqueNameGenerator,
-    fields_from_mailto,
-    is_numbered_variant,
-    to_job_name,
-)
 from dkronpy.core.planner.placement.targeting import JOB_GROUP_KEY
 from dkronpy.core.schedule.hashing import weekday_change_note
 from dkronpy.core.values.fields import SpecError
@@ -40,14 +34,16 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
     removed: list[str] = []
     for job in stored:
         original = job.hash_id or job.name
-        if is_numbered_variant(job.name, to_job_name(original)):  # otherwise hash_id was set for other reasons
+        if job_names.is_numbered_variant(
+            job.name, job_names.to_job_name(original)
+        ):  # otherwise hash_id was set for other reasons
             former[original] = job.name
             removed += [job.name] if job.removed_from else []
     chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
-    names = UniqueNameGenerator(taken=[*chosen.values(), *removed])
+    names = job_names.UniqueNameGenerator(taken=[*chosen.values(), *removed])
     new = [job.name for job in config.jobs if job.name not in chosen]
     # Names that are valid here come first, so that they stay as they are.
-    for original in sorted(new, key=lambda name: to_job_name(name) != name):
+    for original in sorted(new, key=lambda name: job_names.to_job_name(name) != name):
         chosen[original] = names.generate(original)
     return chosen
 
@@ -132,7 +128,7 @@ def convert_jobs(
     converted: list[DsariJobDocument] = []
     for job in config.jobs:
         explicit = config.extra.keys() | job.extra.keys()
-        only_new = tuple(field for field in RECIPIENT_FIELDS if field not in explicit)
+        only_new = tuple(field for field in job_names.RECIPIENT_FIELDS if field not in explicit)
         name = names[job.name]
         own_times = not explicit.isdisjoint(_TIMING_FIELDS)
         schedule = RuleTranslation(job.schedule) if own_times else _translate_schedule(job, (running or {}).get(name))
@@ -178,7 +174,7 @@ def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig
     if job.concurrent:
         value["queue_limit"] = 1
     if (mailto := {**config.environment, **job.environment}.get("MAILTO")) is not None:
-        value |= fields_from_mailto(mailto)
+        value |= job_names.fields_from_mailto(mailto)
     if name != job.name:
         value |= {"displayname": job.name, "hash_id": job.name}
     for extra in (config.extra, job.extra):

@@ -4,7 +4,8 @@ A cutover moves a job from its old scheduler to this cluster, or back. The job d
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault, HealthCheck, NodeCheck
@@ -23,10 +24,7 @@ DOUBLE_RUN_ALARM_DELAY_SECONDS: Final = 10.0
 
 
 def build_migration_checks(host: FeatureHost, store: ComparisonStore, takeover: DkronTakeover) -> list[HealthCheck]:
-    def running_twice() -> dict[str, Fault]:
-        names = store.jobs_running_twice() if host.is_leader() else ()  # only the leader has read the comparisons
-        return {"twice": build_double_run_fault(names)} if names else {}
-
+    running_twice = partial(_find_double_run_faults, host, store)
     return [
         ClusterCheck(
             name="switch",
@@ -60,13 +58,15 @@ def find_cutover_faults(migrations: Iterable[tuple[Job, Migration]]) -> dict[str
     return {"switch": Fault(title, details, CUTOVER_ALARM_DELAY_SECONDS, updates_alarm=True)}
 
 
-def build_double_run_fault(names: Sequence[str]) -> Fault:
-    """Return the fault for jobs that their old schedulers still run after the cutover."""
-    return Fault(
-        "Jobs run twice: here and at their old scheduler.",
+def _find_double_run_faults(host: FeatureHost, store: ComparisonStore) -> dict[str, Fault]:
+    """Return a fault if old schedulers still run jobs after their cutover."""
+    names = store.jobs_running_twice() if host.is_leader() else ()  # only the leader has read the comparisons
+    if not names:
+        return {}
+    title = "Jobs run twice: here and at their old scheduler."
+    details = (
         f"It runs these again, although they were taken from it: {join_names(names, MAX_LISTED_DUPLICATE_JOBS)}. "
         "Stop them there, and in any tool that writes its configuration. "
-        f"This ends when a later fire has run only here. To see where and when: dkron compare {names[0]}",
-        DOUBLE_RUN_ALARM_DELAY_SECONDS,
-        updates_alarm=True,
+        f"This ends when a later fire has run only here. To see where and when: dkron compare {names[0]}"
     )
+    return {"twice": Fault(title, details, DOUBLE_RUN_ALARM_DELAY_SECONDS, updates_alarm=True)}

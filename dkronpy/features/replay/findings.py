@@ -12,8 +12,6 @@ from dkronpy.core.values.units import TimeNs
 
 
 class DecisionTopic(StrEnum):
-    """What a decision is about."""
-
     FIRE = "fire"
     OUTCOME = "outcome"
     QUEUE = "queue"

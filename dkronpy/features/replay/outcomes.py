@@ -17,12 +17,7 @@ from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.planner.adoption import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import SECOND
-from dkronpy.features.replay.concurrent_runs import (
-    ConcurrentRuns,
-    OverlapEstimate,
-    queued_placeholder,
-    running_placeholder,
-)
+from dkronpy.features.replay import concurrent_runs
 from dkronpy.features.replay.findings import DecisionTopic, RecordingGap, ReplayFindings
 from dkronpy.features.replay.recording import END_OF_TIME_NS, ClusterRecording, RecordedJob, RecordedRun
 from dkronpy.features.replay.scenarios import ReplayScenario
@@ -65,7 +60,7 @@ def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[Repl
     job = scenario.job
     runs = scenario.runs
     waited_for = first.reason if first.is_waiting else first.waited_for
-    busy = running_placeholder(Execution(job.name, 0))
+    busy = concurrent_runs.running_placeholder(Execution(job.name, 0))
     if OUTCOME_WAITS in _first_outcomes(run):
         if waited_for in ("", Reason.OVERLAP):
             yield changed(scenario, runs=[*runs, busy])
@@ -73,7 +68,7 @@ def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[Repl
             used_slots = Counter(each.concurrency_group for each in runs)
             free = [name for name, slots in scenario.limits.items() for _ in range(slots - used_slots[name])]
             holders = [Execution("", number, concurrency_group=name) for number, name in enumerate(free)]
-            yield changed(scenario, runs=[*runs, *map(running_placeholder, holders)])
+            yield changed(scenario, runs=[*runs, *map(concurrent_runs.running_placeholder, holders)])
     elif first.reason == Reason.OVERLAP and "in flight" in first.error:
         yield changed(scenario, runs=[*runs, busy])
     elif first.reason in (Reason.OVERLAP, Reason.QUEUE_FULL):
@@ -82,7 +77,7 @@ def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[Repl
         missing = int(stated[0]) if stated else 1
         missing -= sum(each.job == job.name and each.is_waiting and each.trigger is first.trigger for each in runs)
         queue = [Execution(job.name, number + 1, trigger=first.trigger) for number in range(missing)]
-        yield changed(scenario, runs=[*runs, *map(queued_placeholder, queue)])
+        yield changed(scenario, runs=[*runs, *map(concurrent_runs.queued_placeholder, queue)])
 
 
 class OutcomeCheck:
@@ -91,7 +86,7 @@ class OutcomeCheck:
     def __init__(self, recording: ClusterRecording, findings: ReplayFindings) -> None:
         self._recording = recording
         self._findings = findings
-        self._concurrent = ConcurrentRuns(recording.jobs)
+        self._concurrent = concurrent_runs.ConcurrentRuns(recording.jobs)
 
     def check(self, runs: Collection[RecordedRun]) -> None:
         moments = [(run.decided, self._check_decision, run) for run in runs]
@@ -149,10 +144,10 @@ class OutcomeCheck:
     def _with_concurrent_runs(self, run: RecordedRun, empty: ReplayScenario) -> Iterator[_Guess]:
         """Yield the scenario with the other runs that the leader may have known."""
         scenarios: list[ReplayScenario] = []
-        for estimate in OverlapEstimate:
+        for estimate in concurrent_runs.OverlapEstimate:
             others = self._concurrent.placeholders_beside(run, empty.job, run.decided, estimate)
             scenarios.append(self._with_runs(empty, others))
-            yield scenarios[-1], None if estimate is OverlapEstimate.LIKELY else RecordingGap.TIMING
+            yield scenarios[-1], None if estimate is concurrent_runs.OverlapEstimate.LIKELY else RecordingGap.TIMING
         for scenario in scenarios:
             yield from ((obstructed, RecordingGap.TIMING) for obstructed in _with_obstacles(scenario, run))
         for scenario in scenarios:
@@ -220,10 +215,13 @@ class OutcomeCheck:
         for index, job in enumerate(record.possible_definitions(now + 1)):
             if replaced:
                 newer = Execution(job.name, first.group + 1, decided=now + 1)
-                runs = [running_placeholder(Execution(job.name, 0)), queued_placeholder(newer)]
+                runs = [
+                    concurrent_runs.running_placeholder(Execution(job.name, 0)),
+                    concurrent_runs.queued_placeholder(newer),
+                ]
             else:
                 runs = self._competing_runs(run, job)
-            scenario = self._with_runs(ReplayScenario(job, now), [*runs, queued_placeholder(first)])
+            scenario = self._with_runs(ReplayScenario(job, now), [*runs, concurrent_runs.queued_placeholder(first)])
             definition_gap = RecordingGap.TIMING if index else None
             for each, gap in ((scenario, definition_gap), (self._with_more_slots(scenario), RecordingGap.GROUP)):
                 if each is not None:
@@ -246,7 +244,7 @@ class OutcomeCheck:
             or jobs[other.job].definition_at(now).concurrency not in _NO_QUEUE_POLICIES
             or jobs[other.job].is_catching_up(now)
         }
-        seen = self._concurrent.placeholders_beside(run, job, now, OverlapEstimate.LEAST)
+        seen = self._concurrent.placeholders_beside(run, job, now, concurrent_runs.OverlapEstimate.LEAST)
         otherwise_blocked.discard(job.name)
         return [each for each in seen if not each.is_waiting or each.job not in otherwise_blocked]
 

@@ -17,18 +17,10 @@ from dkronpy.features.migration.compare.matching import classify_unmatched
 from dkronpy.features.migration.compare.merging import MAX_MACHINES
 from dkronpy.features.migration.compare.messages import REMARK_MESSAGES, describe_mismatch
 from dkronpy.features.migration.compare.rules import picks_random_nodes, timing_checksum
-from dkronpy.features.migration.model.comparison import (
-    ComparisonCounts,
-    ComparisonRecord,
-    FireRole,
-    MachineComparison,
-    Mismatch,
-    MismatchCause,
-    MismatchKind,
-)
+from dkronpy.features.migration.model import comparison as model
 from dkronpy.features.migration.model.migration import Migration
 
-_Machines = dict[str, MachineComparison]
+_Machines = dict[str, model.MachineComparison]
 DEFAULT_AGREEMENT_NS: Final = 7 * 24 * HOUR
 """For how long the sides must agree, unless the user says otherwise."""
 
@@ -48,7 +40,7 @@ class ComparisonStatus(StrEnum):
 
 
 _STATUSES_WORST_FIRST: Final = list(ComparisonStatus)
-_SEVERE_KINDS: Final = (MismatchKind.TWICE, MismatchKind.MISSED)
+_SEVERE_KINDS: Final = (model.MismatchKind.TWICE, model.MismatchKind.MISSED)
 
 
 @dataclass(frozen=True)
@@ -57,13 +49,13 @@ class Assessment:
 
     status: ComparisonStatus
     summary: str
-    mismatch: Mismatch | None = None
+    mismatch: model.Mismatch | None = None
     agreed_for: DurationNs = 0
-    counts: ComparisonCounts = field(default_factory=ComparisonCounts)
+    counts: model.ComparisonCounts = field(default_factory=model.ComparisonCounts)
     notes: Sequence[str] = ()
     machines: _Machines = field(default_factory=dict)
     """The machines that the assessment is based on."""
-    mismatches: Sequence[Mismatch] = ()
+    mismatches: Sequence[model.Mismatch] = ()
     """The newest differences on these machines, oldest first."""
 
     @property
@@ -88,7 +80,7 @@ def assess_dependent(parents: Iterable[Assessment]) -> Assessment:
 
 
 def assess(
-    job: Job, migration: Migration, record: ComparisonRecord | None, agreed_for: DurationNs, now: TimeNs
+    job: Job, migration: Migration, record: model.ComparisonRecord | None, agreed_for: DurationNs, now: TimeNs
 ) -> Assessment:
     """Return the assessment of a job without parents. The sides must agree for the duration `agreed_for`."""
     if record is None or not record.lanes:
@@ -138,18 +130,18 @@ def assess(
     return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
 
 
-def agreed_time(machine: MachineComparison, since: TimeNs) -> DurationNs:
+def agreed_time(machine: model.MachineComparison, since: TimeNs) -> DurationNs:
     """Return how much of the time after `since` has records on both sides, and is decided."""
-    expected = (FireRole.SHADOW, FireRole.BESIDE)
+    expected = (model.FireRole.SHADOW, model.FireRole.BESIDE)
     until = min([machine.until, *(fire.at for fire in machine.fires if fire.role in expected and not fire.seen)])
     return max(0, until - since - sum(min(gap.length, gap.until - since) for gap in machine.gaps if gap.until > since))
 
 
-def sum_counts(machines: Iterable[MachineComparison], cut: TimeNs) -> ComparisonCounts:
+def sum_counts(machines: Iterable[model.MachineComparison], cut: TimeNs) -> model.ComparisonCounts:
     """Return the sum of the machines' counts, including the fires and runs that are still unmatched."""
     machines = list(machines)
-    fields = ComparisonCounts.__struct_fields__
-    total = ComparisonCounts(**{name: sum(getattr(each.tally, name) for each in machines) for name in fields})
+    fields = model.ComparisonCounts.__struct_fields__
+    total = model.ComparisonCounts(**{name: sum(getattr(each.tally, name) for each in machines) for name in fields})
     for machine in machines:
         for unmatched in machine.lone:
             total.count(classify_unmatched(unmatched, cut).kind)
@@ -164,13 +156,13 @@ def _format_span(ns: DurationNs) -> str:
     return format_approximate_duration(ns // SECOND) if ns >= SECOND else "0s"
 
 
-def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Mismatch:
+def _pick_main_mismatch(mismatches: Sequence[model.Mismatch], edited: TimeNs) -> model.Mismatch:
     """Return the most informative recent difference: a double run if there is one. An unmatched fire or run comes last,
     because it may yet turn out to be a fire that ran earlier or later."""
     newest = mismatches[-1]
     recent = [m for m in reversed(mismatches) if m.at > max(edited, newest.at - MAX_ZONE_OFFSET_NS)] or [newest]
-    one_sided = (MismatchKind.ONLY_HERE, MismatchKind.ONLY_THERE)
-    return min(recent, key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in one_sided and not m.detail))
+    one_sided = (model.MismatchKind.ONLY_HERE, model.MismatchKind.ONLY_THERE)
+    return min(recent, key=lambda m: (m.kind is not model.MismatchKind.TWICE, m.kind in one_sided and not m.detail))
 
 
 # ---- Machines.
@@ -178,7 +170,7 @@ def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Misma
 _NOT_POLLED_MESSAGE: Final = "Nobody has looked at the old scheduler for an hour: check the job's tags, or use --log."
 
 
-def _select_machines(job: Job, record: ComparisonRecord) -> tuple[_Machines, list[str]]:
+def _select_machines(job: Job, record: model.ComparisonRecord) -> tuple[_Machines, list[str]]:
     """Return the machines to assess, and the stand-ins: machines from log files whose names match no node. Stand-ins
     replace the nodes on which the old job was never found."""
     machines = record.lanes
@@ -197,7 +189,7 @@ def _drop_stale_machines(machines: _Machines) -> _Machines:
     return {node: machine for node, machine in machines.items() if machine.copied or machine.looked > newest - HOUR}
 
 
-def _unobserved_nodes(job: Job, migration: Migration, record: ComparisonRecord, machines: _Machines) -> list[str]:
+def _unobserved_nodes(job: Job, migration: Migration, record: model.ComparisonRecord, machines: _Machines) -> list[str]:
     """Return the job's target nodes whose machines have not been observed."""
     if picks_random_nodes(job) or not migration.counterpart.is_per_machine or "" in machines:
         return []
@@ -205,7 +197,7 @@ def _unobserved_nodes(job: Job, migration: Migration, record: ComparisonRecord, 
 
 
 def _find_problem(
-    job: Job, migration: Migration, record: ComparisonRecord, stand_ins: int, machines: _Machines, now: TimeNs
+    job: Job, migration: Migration, record: model.ComparisonRecord, stand_ins: int, machines: _Machines, now: TimeNs
 ) -> str:
     """Return why the old schedulers can't all be watched, or ""."""
     if failing := sorted(node for node, machine in machines.items() if machine.problem):
@@ -223,14 +215,47 @@ def _find_problem(
     return ""
 
 
-def _compare_machines(machines: _Machines, unobserved: Sequence[str], stand_ins: int) -> Mismatch | None:
+def _compare_machines(machines: _Machines, unobserved: Sequence[str], stand_ins: int) -> model.Mismatch | None:
     """Return a mismatch if the old scheduler has the job on other machines than this cluster's target nodes."""
     at = max(machine.until for machine in machines.values())
     if all(machine.absent for machine in machines.values()):
-        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.GONE)
+        return model.Mismatch(at, model.MismatchKind.ONLY_HERE, model.MismatchCause.GONE)
     if len(unobserved) > stand_ins:
-        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, detail=", ".join(unobserved[:3]))
+        return model.Mismatch(
+            at, model.MismatchKind.ONLY_HERE, model.MismatchCause.NODE_MISSING_THERE, detail=", ".join(unobserved[:3])
+        )
     if len(unobserved) < stand_ins:
         foreign = sorted(node for node, machine in machines.items() if machine.copied and not machine.named)
-        return Mismatch(at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, detail=", ".join(foreign[:3]))
+        return model.Mismatch(
+            at, model.MismatchKind.ONLY_THERE, model.MismatchCause.NODE_MISSING_HERE, detail=", ".join(foreign[:3])
+        )
     return None
+
+
+# ---- Detects that the old scheduler still runs a job after the cutover.
+
+_MAX_RUN_GAP_NS: Final = 25 * HOUR
+"""Runs that lie further apart say nothing about when the next one comes."""
+
+
+def runs_twice(job: Job, migration: Migration, record: model.ComparisonRecord, now: TimeNs) -> bool:
+    """Whether both schedulers run the job, on any machine. An old scheduler that has had no records for an hour doesn't
+    count, because it may have been shut down for good."""
+    if not migration.cut or job.shadow or not job.is_scheduled:
+        return False
+    mismatches = [*record.mismatches, *(unmatched for machine in record.lanes.values() for unmatched in machine.lone)]
+    doubles = [
+        each for each in mismatches if each.cause is model.MismatchCause.STILL_ACTIVE and each.at > migration.cut
+    ]
+    for node, machine in record.lanes.items():
+        runs = sorted(each.at for each in doubles if each.node == node)
+        if runs and not machine.absent and machine.until > now - HOUR and not _has_stopped(machine, runs):
+            return True
+    return False
+
+
+def _has_stopped(machine: model.MachineComparison, runs: list[TimeNs]) -> bool:
+    """Whether only this cluster has run the job since the old scheduler's next run was expected."""
+    # The old scheduler may have another schedule, so the first fire that it leaves out proves nothing.
+    gap = runs[-1] - runs[-2] if len(runs) > 1 else 0
+    return machine.matched > runs[-1] and (gap > _MAX_RUN_GAP_NS or machine.matched >= runs[-1] + gap)

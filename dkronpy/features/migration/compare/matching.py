@@ -41,10 +41,6 @@ _FAILURE_REASONS: Final = (Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUT
 """The reasons for which a fire that should have run did not."""
 
 
-def add_remark(machine: MachineComparison, remark: ComparisonRemark) -> None:
-    machine.remarks = sorted({*machine.remarks, remark})
-
-
 class FireMatcher:
     """Updates the comparison of one machine, and collects the differences that have become certain."""
 
@@ -183,9 +179,9 @@ class FireMatcher:
             least, most = machine.delays or (delay, delay)
             machine.delays = min(least, delay), max(most, delay)
             if self._rules.interval and delay > SECOND:
-                add_remark(machine, ComparisonRemark.INTERVAL)
+                machine.add_remark(ComparisonRemark.INTERVAL)
             elif self._rules.has_random_delay:
-                add_remark(machine, ComparisonRemark.RANDOM_DELAY)
+                machine.add_remark(ComparisonRemark.RANDOM_DELAY)
 
     # ---- Fires and runs that have waited too long for a match.
 
@@ -227,7 +223,7 @@ class FireMatcher:
             cause = MismatchCause.GONE if machine.present else MismatchCause.NODE_MISSING_THERE
             self._count_unmatched(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
         elif fire.overlapped and fire.role is FireRole.SHADOW and self._forbids_overlap:
-            add_remark(machine, ComparisonRemark.OVERLAP)
+            machine.add_remark(ComparisonRemark.OVERLAP)
         elif fire.overlapped:
             self._report(fire.at, MismatchKind.ONLY_HERE, MismatchCause.OVERLAP)
         elif not (rules.max_late > rules.max_start_delay and fire.at <= rules.migration.cut < fire.at + rules.max_late):

@@ -11,17 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from dkronpy.core.values.units import DAY
-from dkronpy.features.migration.compare.matching import add_remark
-from dkronpy.features.migration.model.comparison import (
-    AwaitedResult,
-    ComparisonRecord,
-    ComparisonRemark,
-    Mismatch,
-    MismatchCause,
-    MismatchKind,
-    OutputPair,
-    RunDigest,
-)
+from dkronpy.features.migration.model import comparison as model
 from dkronpy.features.migration.model.migration import OUTPUT_TAIL_CHARS, OldRun
 
 MAX_KEPT_RESULTS: Final = 3
@@ -45,8 +35,7 @@ OwnResults = Mapping[int, Sequence[OldRun]]
 """Maps a fire time to the last finished attempt on each node of this cluster. Lost executions are left out."""
 
 
-def keep_last_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun]) -> None:
-    """Keep the results of the newest of these old runs."""
+def keep_last_results(record: model.ComparisonRecord, node: str, runs: Sequence[OldRun]) -> None:
     machine = record.lanes[node]
     ended = [run for run in runs if not run.running and _has_result(run)]
     digests = {digest.started: digest for digest in (*machine.last_results, *map(_digest, ended[-MAX_KEPT_RESULTS:]))}
@@ -56,11 +45,13 @@ def keep_last_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun
         record.last_output = _comparable_tail(ended[-1].output or "")
 
 
-def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun], own: OwnResults) -> Iterator[Mismatch]:
+def compare_results(
+    record: model.ComparisonRecord, node: str, runs: Sequence[OldRun], own: OwnResults
+) -> Iterator[model.Mismatch]:
     """Compare the awaited results that both sides now have, and yield the differences."""
     machine = record.lanes[node]
     old_runs = {(run.started, node or run.node): run for run in runs} if machine.awaited else {}
-    waiting: list[AwaitedResult] = []
+    waiting: list[model.AwaitedResult] = []
     for awaited in machine.awaited:
         old = old_runs.get((awaited.started, awaited.node))
         if awaited.started and (old is None or not (old.running or _has_result(old))):
@@ -77,20 +68,22 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
         machine.tally.results += 1
         if not any(_has_same_outcome(here, digest) for digest in there):
             detail = f"{_describe_outcome(here)} here, {_describe_outcome(there[-1])} there"
-            yield Mismatch(awaited.fire, MismatchKind.EXIT_CODE, MismatchCause.ENVIRONMENT, node, detail=detail)
+            yield model.Mismatch(
+                awaited.fire, model.MismatchKind.EXIT_CODE, model.MismatchCause.ENVIRONMENT, node, detail=detail
+            )
         outputs = [digest for digest in there if digest.exact is not None]
         if here.exact is None or not outputs or any(here.exact == digest.exact for digest in outputs):
             continue
         if record.outputs is None or record.outputs.fire <= awaited.fire:
             old_output = record.last_output if old is None else _comparable_tail(old.output or "")
-            record.outputs = OutputPair(awaited.fire, old_output, _comparable_tail(own_run.output or ""))
+            record.outputs = model.OutputPair(awaited.fire, old_output, _comparable_tail(own_run.output or ""))
         timeless_checksums = {digest.timeless for digest in outputs}
         if here.timeless in timeless_checksums:
-            add_remark(machine, ComparisonRemark.OUTPUT_TIMES)
+            machine.add_remark(model.ComparisonRemark.OUTPUT_TIMES)
         elif old is None and (len(timeless_checksums) > 1 or len(outputs) == 1):
-            add_remark(machine, ComparisonRemark.OUTPUT_VARIES)
+            machine.add_remark(model.ComparisonRemark.OUTPUT_VARIES)
         else:
-            yield Mismatch(awaited.fire, MismatchKind.OUTPUT, MismatchCause.ENVIRONMENT, node)
+            yield model.Mismatch(awaited.fire, model.MismatchKind.OUTPUT, model.MismatchCause.ENVIRONMENT, node)
     machine.awaited = waiting[:MAX_AWAITED_RESULTS]
 
 
@@ -104,26 +97,26 @@ def _comparable_tail(output: str) -> str:
     return "\n".join(lines)
 
 
-def _digest(run: OldRun) -> RunDigest:
+def _digest(run: OldRun) -> model.RunDigest:
     success = run.exit_code == 0 if run.success is None and run.exit_code is not None else run.success
     if run.output is None:
-        return RunDigest(run.started, success, run.exit_code, None, None)
+        return model.RunDigest(run.started, success, run.exit_code, None, None)
     text = _comparable_tail(run.output)
     exact, timeless = (zlib.crc32(form.encode(errors="replace")) for form in (text, _TIME_PATTERN.sub("", text)))
-    return RunDigest(run.started, success, run.exit_code, exact, timeless)
+    return model.RunDigest(run.started, success, run.exit_code, exact, timeless)
 
 
 def _has_result(run: OldRun) -> bool:
     return (run.success, run.exit_code, run.output) != (None, None, None)
 
 
-def _has_same_outcome(here: RunDigest, there: RunDigest) -> bool:
+def _has_same_outcome(here: model.RunDigest, there: model.RunDigest) -> bool:
     if here.exit_code is not None and there.exit_code is not None:
         return here.exit_code == there.exit_code
     return here.success is None or there.success is None or here.success == there.success
 
 
-def _describe_outcome(run: RunDigest) -> str:
+def _describe_outcome(run: model.RunDigest) -> str:
     if run.exit_code is not None:
         return f"exit code {run.exit_code}"
     return "success" if run.success else "failure"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.job import Job
@@ -15,13 +15,7 @@ from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, nodes_to_ask
 from dkronpy.features.migration.kinds import MIGRATIONS
 from dkronpy.features.migration.model import cutover_rules
-from dkronpy.features.migration.model.migration import (
-    CutoverResult,
-    DriverOperation,
-    DriverRequest,
-    MigratingJob,
-    Migration,
-)
+from dkronpy.features.migration.model import migration as model
 from dkronpy.features.migration.store.migrations import MigrationWriter, migrating_jobs, root_ancestors
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.job_names import ancestors_of, state_of, unfinished_executions
@@ -40,7 +34,7 @@ DEPENDENT_JOB_AUTHOR: Final = "its parents' switch"
 class _Batch(NamedTuple):
     """Jobs with the same operation and nodes share their requests."""
 
-    operation: DriverOperation
+    operation: model.DriverOperation
     nodes: tuple[str, ...]
 
 
@@ -79,25 +73,23 @@ class CutoverCoordinator:
 
     # ---- The steps that need no old scheduler.
 
-    async def _prepare(self) -> dict[_Batch, list[MigratingJob]]:
+    async def _prepare(self) -> dict[_Batch, list[model.MigratingJob]]:
         """Take the steps that need no old scheduler, and return the jobs whose old schedulers must be asked now."""
         for job, _ in list(migrating_jobs(self._mirror)):
             if self._is_on_wrong_side(job) and (job.shadow or not self._may_be_started(job)):
                 await _try_write(self._writer.follow_parents(job, by=DEPENDENT_JOB_AUTHOR))
-        batches: dict[_Batch, list[MigratingJob]] = {}
-        for job, migration in list(self._pending()):
+        batches: dict[_Batch, list[model.MigratingJob]] = {}
+        idle = [(job, migration) for job, migration in migrating_jobs(self._mirror) if job.name not in self._busy]
+        for job, migration in idle:
+            if migration.switch is None or migration.switch.by_hand:
+                continue
             step = self._prepare_cutover(job, migration) if job.awaits_cutover else self._prepare_check(job, migration)
             if (ready := await step) is not None:
                 batch, subject = ready
                 batches.setdefault(batch, []).append(subject)
         return batches
 
-    def _pending(self) -> Iterator[tuple[Job, Migration]]:
-        for job, migration in migrating_jobs(self._mirror):
-            if migration.switch is not None and not migration.switch.by_hand and job.name not in self._busy:
-                yield job, migration
-
-    async def _prepare_check(self, job: Job, migration: Migration) -> tuple[_Batch, MigratingJob] | None:
+    async def _prepare_check(self, job: Job, migration: model.Migration) -> tuple[_Batch, model.MigratingJob] | None:
         """Return the request that checks whether the cutover can begin; None if the cutover ends or must wait."""
         mirror = self._mirror
         members = self._members()
@@ -116,21 +108,21 @@ class CutoverCoordinator:
         elif wait_reason := cutover_rules.find_postponement_reason(job, self._now(), in_flight=in_flight):
             await _try_write(self._writer.record_wait_reason(job, wait_reason))
         else:
-            operation = DriverOperation.CHECK_STOP if job.shadow else DriverOperation.CHECK_RESUME
-            return _Batch(operation, tuple(nodes)), MigratingJob(job, migration.counterpart, self._now())
+            operation = model.DriverOperation.CHECK_STOP if job.shadow else model.DriverOperation.CHECK_RESUME
+            return _Batch(operation, tuple(nodes)), model.MigratingJob(job, migration.counterpart, self._now())
         return None
 
-    async def _prepare_cutover(self, job: Job, migration: Migration) -> tuple[_Batch, MigratingJob] | None:
+    async def _prepare_cutover(self, job: Job, migration: model.Migration) -> tuple[_Batch, model.MigratingJob] | None:
         """Return the request that stops or resumes the old job, or None while this cluster may still run the job."""
-        assert migration.switch is not None, "only pending switches are looked at"
+        assert migration.switch is not None, "the cutover is pending"
         since = cutover_rules.waiting_since(job, state_of(self._mirror, job.name))
         if since is None or self._now() < since + cutover_rules.MAX_CLOCK_SKEW_NS:
             return None
         if self._has_run_in_flight(job.name) and not job.may_overlap:
             await _try_write(self._writer.record_wait_reason(job, "its last run here is still in flight"))
             return None
-        operation = DriverOperation.STOP if job.shadow else DriverOperation.RESUME
-        return _Batch(operation, migration.switch.nodes), MigratingJob(job, migration.counterpart, since)
+        operation = model.DriverOperation.STOP if job.shadow else model.DriverOperation.RESUME
+        return _Batch(operation, migration.switch.nodes), model.MigratingJob(job, migration.counterpart, since)
 
     def _has_run_in_flight(self, name: str) -> bool:
         return any(True for _ in unfinished_executions(self._mirror, name))
@@ -155,10 +147,10 @@ class CutoverCoordinator:
 
     # ---- The steps at the old schedulers.
 
-    async def _carry_out(self, batch: _Batch, subjects: Sequence[MigratingJob]) -> None:
+    async def _carry_out(self, batch: _Batch, subjects: Sequence[model.MigratingJob]) -> None:
         try:
-            requests = (DriverRequest(batch.operation, tuple(subjects), node) for node in batch.nodes)
-            results: dict[str, dict[str, CutoverResult]] = {subject.job.name: {} for subject in subjects}
+            requests = (model.DriverRequest(batch.operation, tuple(subjects), node) for node in batch.nodes)
+            results: dict[str, dict[str, model.CutoverResult]] = {subject.job.name: {} for subject in subjects}
             for node, response in zip(batch.nodes, await asyncio.gather(*map(self._send, requests)), strict=True):
                 for result in response.switched:
                     results[result.job][node] = result
@@ -170,7 +162,7 @@ class CutoverCoordinator:
         finally:
             self._busy.difference_update(subject.job.name for subject in subjects)
 
-    async def _apply_results(self, subject: MigratingJob, results: dict[str, CutoverResult]) -> bool:
+    async def _apply_results(self, subject: model.MigratingJob, results: dict[str, model.CutoverResult]) -> bool:
         """Take the step that the nodes' results allow. Return False if the request must be repeated."""
         job = subject.job
         combined = cutover_rules.combine_results(results, begun=subject.job.awaits_cutover)

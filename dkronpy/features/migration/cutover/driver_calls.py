@@ -11,66 +11,56 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.features.migration.model.migration import (
-    DriverOperation,
-    DriverRequest,
-    DriverResponse,
-    MigratingJob,
-    Observation,
-    OldScheduler,
-    build_failure_response,
-)
+from dkronpy.features.migration.model import migration as model
 from dkronpy.features.migration.sources.contract import load_driver
 
 MAX_RESPONSE_BYTES: Final = 16 << 20
 """The approximate limit for the runs in one response. The next request gets the remaining runs."""
 
 
-def handle_request(request: DriverRequest) -> DriverResponse:
+def handle_request(request: model.DriverRequest) -> model.DriverResponse:
     """Return a result for each job of the request, in the same order."""
-    by_scheduler: dict[OldScheduler, list[MigratingJob]] = {}
+    by_scheduler: dict[model.OldScheduler, list[model.MigratingJob]] = {}
     for subject in request.subjects:
         by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
     parts = [_call_driver(kind, replace(request, subjects=tuple(subjects))) for kind, subjects in by_scheduler.items()]
     position = {subject.job.name: index for index, subject in enumerate(request.subjects)}
     observations = sorted((each for part in parts for each in part.observations), key=lambda each: position[each.job])
     switched = sorted((each for part in parts for each in part.switched), key=lambda each: position[each.job])
-    return DriverResponse(_fit_into_response(observations), tuple(switched))
+    return model.DriverResponse(_fit_into_response(observations), tuple(switched))
 
 
-def _call_driver(scheduler: OldScheduler, request: DriverRequest) -> DriverResponse:
+def _call_driver(scheduler: model.OldScheduler, request: model.DriverRequest) -> model.DriverResponse:
     """Return one driver's response. If the driver fails, only its own jobs are affected."""
-    active = request.errand in (DriverOperation.CHECK_RESUME, DriverOperation.RESUME)
+    active = request.errand in (model.DriverOperation.CHECK_RESUME, model.DriverOperation.RESUME)
     try:
         driver = load_driver(scheduler)
-        if request.errand is DriverOperation.OBSERVE:
-            response = DriverResponse(observations=tuple(driver.observe(request.subjects)))
-        elif request.errand in (DriverOperation.STOP, DriverOperation.RESUME):
-            response = DriverResponse(switched=tuple(driver.cut_over(request.subjects, active=active)))
+        if request.errand is model.DriverOperation.OBSERVE:
+            response = model.DriverResponse(observations=tuple(driver.observe(request.subjects)))
+        elif request.errand in (model.DriverOperation.STOP, model.DriverOperation.RESUME):
+            response = model.DriverResponse(switched=tuple(driver.cut_over(request.subjects, active=active)))
         else:
-            response = DriverResponse(switched=tuple(driver.check_cutover(request.subjects, active=active)))
+            response = model.DriverResponse(switched=tuple(driver.check_cutover(request.subjects, active=active)))
         msgspec.json.encode(response)  # fails on text that is not Unicode
     except Exception as error:  # noqa: BLE001 -- the agent logs it
         traceback.print_exc()
         reason = f"the driver for {scheduler} has failed ({error!a:.200}): see the log of node {request.node}"
-        return build_failure_response(request, reason)
+        return model.build_failure_response(request, reason)
     return response
 
 
-def _fit_into_response(observations: Sequence[Observation]) -> tuple[Observation, ...]:
+def _fit_into_response(observed: Sequence[model.Observation]) -> tuple[model.Observation, ...]:
     """Shorten the periods of the largest observations, so that all fit into `MAX_RESPONSE_BYTES`."""
-    sizes = {each.job: len(msgspec.json.encode(each.runs)) for each in observations}
+    sizes = {each.job: len(msgspec.json.encode(each.runs)) for each in observed}
     free_bytes = MAX_RESPONSE_BYTES
     shares = dict[str, int]()
     for job in sorted(sizes, key=sizes.__getitem__):
         shares[job] = min(sizes[job], free_bytes // (len(sizes) - len(shares)))
         free_bytes -= shares[job]
-    return tuple(
-        each if shares[each.job] == sizes[each.job] else _truncate(each, shares[each.job]) for each in observations
-    )
+    return tuple(_truncate(each, shares[each.job]) if shares[each.job] < sizes[each.job] else each for each in observed)
 
 
-def _truncate(observation: Observation, free_bytes: int) -> Observation:
+def _truncate(observation: model.Observation, free_bytes: int) -> model.Observation:
     """Return the observation up to the run that fills this many bytes."""
     for run in observation.runs:
         free_bytes -= len(msgspec.json.encode(run))

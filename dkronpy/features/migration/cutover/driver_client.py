@@ -12,19 +12,9 @@ from dkronpy.cluster.leader import migration_requests
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import capable_members, expected_members
-from dkronpy.features.migration.model.migration import (
-    Counterpart,
-    CutoverResult,
-    DriverOperation,
-    DriverRequest,
-    DriverResponse,
-    MigratingJob,
-    Observation,
-    OldScheduler,
-    build_failure_response,
-)
+from dkronpy.features.migration.model import migration as model
 
-SendDriverRequest: TypeAlias = Callable[[DriverRequest], Awaitable[DriverResponse]]
+SendDriverRequest: TypeAlias = Callable[[model.DriverRequest], Awaitable[model.DriverResponse]]
 """Sends a request to its node ("" means this server). Failures are reported in the response, not raised."""
 
 MAX_REQUEST_BYTES: Final = 8 << 20
@@ -32,11 +22,11 @@ MAX_REQUEST_BYTES: Final = 8 << 20
 MANUAL_ALTERNATIVE_HINT: Final = "`dkron compare --log` and `dkron take --by-hand` work without that"
 
 
-def nodes_to_ask(job: Job, counterpart: Counterpart, members: Sequence[Member]) -> list[str]:
+def nodes_to_ask(job: Job, counterpart: model.Counterpart, members: Sequence[Member]) -> list[str]:
     """Return the nodes that reach a job's old schedulers, including nodes that are down. "" means this server."""
     if counterpart.nodes:
         return list(counterpart.nodes if counterpart.is_per_machine else counterpart.nodes[:1])
-    if counterpart.scheduler is OldScheduler.DKRON:
+    if counterpart.scheduler is model.OldScheduler.DKRON:
         return [""]
     tagged = expected_members(job.tags, capable_members(job, members))
     if counterpart.is_per_machine:
@@ -51,24 +41,26 @@ class DriverClient:
         self._requests = requests
         self._leader_name = leader_name
 
-    async def send(self, request: DriverRequest) -> DriverResponse:
+    async def send(self, request: model.DriverRequest) -> model.DriverResponse:
         """Return a result for each job of the request, in the same order."""
         response = await self._send_in_parts(replace(request, node=request.node or self._leader_name))
-        if request.errand is not DriverOperation.OBSERVE:
+        if request.errand is not model.DriverOperation.OBSERVE:
             return response
         pairs = zip(request.subjects, response.observations, strict=True)
-        return DriverResponse(tuple(_with_node_name(observed, subject, request.node) for subject, observed in pairs))
+        return model.DriverResponse(
+            tuple(_with_node_name(observed, subject, request.node) for subject, observed in pairs)
+        )
 
-    async def _send_in_parts(self, request: DriverRequest) -> DriverResponse:
+    async def _send_in_parts(self, request: model.DriverRequest) -> model.DriverResponse:
         data = msgspec.json.encode(request)
         subjects = request.subjects
         if len(data) > MAX_REQUEST_BYTES and (half := len(subjects) // 2):
             first = await self._send_in_parts(replace(request, subjects=subjects[:half]))
             second = await self._send_in_parts(replace(request, subjects=subjects[half:]))
-            return DriverResponse(first.observations + second.observations, first.switched + second.switched)
-        changes = request.errand in (DriverOperation.STOP, DriverOperation.RESUME)
+            return model.DriverResponse(first.observations + second.observations, first.switched + second.switched)
+        changes = request.errand in (model.DriverOperation.STOP, model.DriverOperation.RESUME)
         # A refusal promises that nothing has changed, but an earlier attempt may have stopped or resumed the old job.
-        build_response = build_failure_response if changes else _build_refusal
+        build_response = model.build_failure_response if changes else _build_refusal
         try:
             return _decode_response(await self._requests.request(request.node, data, changes=changes), request)
         except migration_requests.NodeRefusedError as error:
@@ -76,16 +68,16 @@ class DriverClient:
         except migration_requests.NodeTooOldError as error:
             return build_response(request, str(error))
         except migration_requests.NoResponseError as error:
-            return build_failure_response(request, str(error))
+            return model.build_failure_response(request, str(error))
 
 
-def _decode_response(data: bytes, request: DriverRequest) -> DriverResponse:
+def _decode_response(data: bytes, request: model.DriverRequest) -> model.DriverResponse:
     """Decode a node's response, and reject it if it is about other jobs than the request."""
     try:
-        response = msgspec.json.decode(data, type=DriverResponse)
+        response = msgspec.json.decode(data, type=model.DriverResponse)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise migration_requests.NoResponseError(f"the answer of node {request.node} can't be read: {error}") from error
-    results = response.observations if request.errand is DriverOperation.OBSERVE else response.switched
+    results = response.observations if request.errand is model.DriverOperation.OBSERVE else response.switched
     if [result.job for result in results] != [subject.job.name for subject in request.subjects]:
         raise migration_requests.NoResponseError(
             f"the answer of node {request.node} is about other jobs than the question"
@@ -93,13 +85,15 @@ def _decode_response(data: bytes, request: DriverRequest) -> DriverResponse:
     return response
 
 
-def _build_refusal(request: DriverRequest, reason: str) -> DriverResponse:
-    if request.errand is DriverOperation.OBSERVE:
-        return build_failure_response(request, reason)
-    return DriverResponse(switched=tuple(CutoverResult(each.job.name, refused=reason) for each in request.subjects))
+def _build_refusal(request: model.DriverRequest, reason: str) -> model.DriverResponse:
+    if request.errand is model.DriverOperation.OBSERVE:
+        return model.build_failure_response(request, reason)
+    return model.DriverResponse(
+        switched=tuple(model.CutoverResult(each.job.name, refused=reason) for each in request.subjects)
+    )
 
 
-def _with_node_name(observation: Observation, subject: MigratingJob, node: str) -> Observation:
+def _with_node_name(observation: model.Observation, subject: model.MigratingJob, node: str) -> model.Observation:
     """Set the observation's node name, which drivers don't know, if each machine has a scheduler of its own."""
     if not subject.counterpart.is_per_machine:
         return replace(observation, node="")

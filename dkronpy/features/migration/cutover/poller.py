@@ -16,15 +16,9 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.migration.cutover.driver_client import SendDriverRequest, nodes_to_ask
 from dkronpy.features.migration.kinds import MIGRATIONS
-from dkronpy.features.migration.model.migration import (
-    DriverOperation,
-    DriverRequest,
-    MigratingJob,
-    Migration,
-    Observation,
-)
+from dkronpy.features.migration.model import migration as model
 from dkronpy.features.migration.store.comparisons import ComparisonStore
-from dkronpy.features.migration.store.migrations import get_migration, migrating_jobs
+from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
@@ -48,7 +42,7 @@ NO_NODE_MESSAGE: Final = (
 )
 
 
-def is_watched(job: Job, migration: Migration, now: TimeNs) -> bool:
+def is_watched(job: Job, migration: model.Migration, now: TimeNs) -> bool:
     """Whether the job's old scheduler is asked about it. Jobs with parents have no fires of their own."""
     return not job.parents and (job.shadow or not migration.cut or now < migration.cut + WATCH_AFTER_CUTOVER_NS)
 
@@ -68,7 +62,7 @@ class OldSchedulerPoller:
         self._next_result: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_NODES)
         self._pending_nodes: set[str] = set()
-        self._unstored: list[tuple[MigratingJob, Observation]] = []
+        self._unstored: list[tuple[model.MigratingJob, model.Observation]] = []
         self._has_loaded = False
         """Whether the comparisons that earlier leaders have stored are loaded."""
         self._failures = FirstFailureLogger(log)
@@ -127,10 +121,10 @@ class OldSchedulerPoller:
         self._failures.succeeded()
         return f"these nodes have not answered yet: {join_names(late)}" if late else ""
 
-    async def _jobs_by_node(self) -> dict[str, list[MigratingJob]]:
+    async def _jobs_by_node(self) -> dict[str, list[model.MigratingJob]]:
         """Return the jobs to ask each node about. Record a problem for each job that has no node to ask."""
         now = self.now()
-        by_node = dict[str, list[MigratingJob]]()
+        by_node = dict[str, list[model.MigratingJob]]()
         if self.mirror.table(MIGRATIONS) and not self._has_loaded:
             await self.comparisons.read_records()
             self._has_loaded = True
@@ -142,18 +136,18 @@ class OldSchedulerPoller:
         since = await self.comparisons.read_observation_starts()
         members = self.members()
         for job, migration in watched:
-            subject = MigratingJob(job, migration.counterpart, since.get(job.name, migration.since))
+            subject = model.MigratingJob(job, migration.counterpart, since.get(job.name, migration.since))
             nodes = nodes_to_ask(job, migration.counterpart, members)
             for node in dict.fromkeys(nodes):
                 by_node.setdefault(node, []).append(subject)
             if not nodes:
-                self._unstored.append((subject, Observation(job.name, problem=NO_NODE_MESSAGE)))
+                self._unstored.append((subject, model.Observation(job.name, problem=NO_NODE_MESSAGE)))
             await asyncio.sleep(0)  # with thousands of jobs, this loop would delay scheduling
         return by_node
 
-    async def _observe(self, node: str, subjects: Sequence[MigratingJob]) -> None:
+    async def _observe(self, node: str, subjects: Sequence[model.MigratingJob]) -> None:
         async with self._slots:
-            response = await self.send(DriverRequest(DriverOperation.OBSERVE, tuple(subjects), node))
+            response = await self.send(model.DriverRequest(model.DriverOperation.OBSERVE, tuple(subjects), node))
         self._unstored += zip(subjects, response.observations, strict=True)
         self._pending_nodes.remove(node)
 
@@ -162,11 +156,7 @@ class OldSchedulerPoller:
         counterpart that was replaced meanwhile. If the write fails, the next poll asks for the same period again."""
         unstored = self._unstored
         self._unstored = []
-        observations = [
-            observation
-            for subject, observation in unstored
-            if (migration := get_migration(self.mirror, subject.job.name)) is not None
-            and migration.counterpart == subject.counterpart
-        ]
+        counterparts = {job.name: migration.counterpart for job, migration in migrating_jobs(self.mirror)}
+        observations = [each for subject, each in unstored if counterparts.get(subject.job.name) == subject.counterpart]
         if observations:
             await self.comparisons.add(observations)

@@ -113,8 +113,6 @@ def with_target_tags(job: ImportedJob, tags: Mapping[str, str]) -> ImportedJob:
 
 
 def with_name(job: ImportedJob, name: str) -> ImportedJob:
-    if job.name == name:
-        return job
     return replace(job, name=name, document={**job.document, "name": name} if job.document else {})
 
 

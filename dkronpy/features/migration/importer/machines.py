@@ -64,7 +64,6 @@ class SourceMachine(NamedTuple):
         return DEV_NULL if resolved == self.to_local_path(DEV_NULL) else resolved
 
     def find_home_owner(self, home: Path) -> MachineUser | None:
-        """Return the user whose home this directory is."""
         try:
             if not self.is_copy:
                 entry = pwd.getpwuid(home.stat().st_uid)

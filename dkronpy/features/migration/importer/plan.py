@@ -42,8 +42,6 @@ MAX_REQUEST_BYTES: Final = 4 << 20
 
 
 class ImportAction(StrEnum):
-    """How the import handles a job."""
-
     CREATED = "created"
     CHANGED = "changed"
     """The job exists and differs, and is replaced as requested."""
@@ -163,8 +161,10 @@ def _plan_job(
         job = dataclasses.replace(job, document={**job.document, **_kept_fields(job, stored)})
     plan = ImportPlan(job, ImportAction.CREATED)
     new: model.Job | None = None
+    with_defaults = {name: job.document.get(name, default) for name, default in _JOB_DEFAULTS.items()}
     try:
-        if stored is None or not _is_written(job.document, stored):
+        # Parsing is skipped if the server already shows the job as the import writes it.
+        if stored is None or _differences(stored, with_defaults):
             new = validate_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
         if not _COUNTER_FIELDS.isdisjoint(job.document):
             plan.has_stale_counters = _has_stale_counters(stored, parse_counters(job.document))
@@ -253,16 +253,10 @@ def _describe_conflict(job: ImportedJob, stored: Mapping[str, Any], fields: Sequ
 
 
 def _kept_fields(job: ImportedJob, stored: Mapping[str, Any]) -> Json:
-    """Return the fields that an existing job keeps."""
     kept = {name: stored[name] for name in job.suggested_fields if name in stored}
     if job.former_config is not None and job.former_config == stored["executor_config"]:
         kept["executor_config"] = job.former_config
     return kept
-
-
-def _is_written(document: Json, stored: Mapping[str, Any]) -> bool:
-    """Whether the server already shows the job as the import writes it. This saves parsing both."""
-    return not _differences(stored, {name: document.get(name, default) for name, default in _JOB_DEFAULTS.items()})
 
 
 def _differences(old: Mapping[str, Any], new: Json) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
-from typing import Final
 
 import msgspec
 
@@ -24,8 +23,10 @@ class ShadowAssigner:
         self._stored = stored
         self._shadow = shadow
         self._old_nodes = tuple(dict.fromkeys(old_nodes))
-        self.cut_over_jobs: Final = _fetch_cut_over_jobs(client, stored)
+        self.cut_over_jobs: set[str] = set()
         """The names of the jobs that were cut over to this cluster, and are therefore stopped in the old scheduler."""
+        if any("shadow" in job for job in stored.values()):  # a server of an earlier release would ignore the filters
+            self.cut_over_jobs = {job["name"] for job in client.jobs({"counterpart": "true", "shadow": "false"})}
 
     def assign(self, job: ImportedJob) -> ImportedJob:
         """Return the job as it is to be written. Only a shadow that is to be compared keeps its counterpart."""
@@ -50,12 +51,6 @@ class ShadowAssigner:
             # The source only shows the job as disabled because the cutover has stopped it there.
             return {"shadow": False, "disabled": stored["disabled"]}
         return {"shadow": stored.get("shadow", False)}
-
-
-def _fetch_cut_over_jobs(client: Client, stored: Mapping[str, Job]) -> frozenset[str]:
-    if not any("shadow" in job for job in stored.values()):  # a server of an earlier release would ignore the filters
-        return frozenset()
-    return frozenset(job["name"] for job in client.jobs({"counterpart": "true", "shadow": "false"}))
 
 
 def _is_only_recorded(stored: Job, job: ImportedJob) -> bool:

@@ -222,6 +222,9 @@ class MachineComparison(msgspec.Struct, omit_defaults=True):
     first_runs: int = 0
     """The number of runs since the cutover that were picked for comparison with `last_results`."""
 
+    def add_remark(self, remark: ComparisonRemark) -> None:
+        self.remarks = sorted({*self.remarks, remark})
+
 
 class OutputPair(msgspec.Struct, frozen=True, gc=False):
     """The ends of two outputs that are not the same."""

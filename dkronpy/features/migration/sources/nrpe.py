@@ -72,7 +72,7 @@ def read_nrpe(path: Path, options: NrpeImportOptions, warn: _Warn = lambda _: No
     for line in lines:
         if not line.key:
             name = names.generate(f"line-{line.place.rpartition(' ')[2]}")
-            jobs.append(_reject_line(name, line, line.problem))
+            jobs.append(ImportedJob(name, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}"))
     return jobs
 
 
@@ -93,15 +93,11 @@ def _build_common_config(settings: dict[str, _NrpeLine]) -> dict[str, str]:
     return config
 
 
-def _reject_line(job: str, line: _NrpeLine, problem: str) -> ImportedJob:
-    return ImportedJob(job, {}, "NRPE", line.place, problem=f"{line.place}: {problem}")
-
-
 def _convert_check(
     name: str, line: _NrpeLine, command_prefix: str, common: dict[str, str], options: NrpeImportOptions, job: str
 ) -> ImportedJob:
     if line.problem:
-        return _reject_line(job, line, line.problem)
+        return ImportedJob(job, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}")
     draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
     command = command_prefix + line.value
     if any(match[1].startswith("ARG") for match in _MACRO_PATTERN.finditer(command)):

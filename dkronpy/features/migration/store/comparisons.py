@@ -18,7 +18,7 @@ from dkronpy.core.model.runs.execution import Execution, State, Trigger
 from dkronpy.core.planner.timing.backlog import find_undecided_ranges, split_by_definition
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.compare import merging
-from dkronpy.features.migration.compare.double_runs import runs_twice
+from dkronpy.features.migration.compare.assessment import runs_twice
 from dkronpy.features.migration.compare.results import OwnResults
 from dkronpy.features.migration.compare.rules import MatchRules, collect_own_fires
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS

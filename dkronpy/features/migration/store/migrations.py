@@ -26,7 +26,6 @@ _Update = tuple[Sequence[Job], Migration]
 
 
 def get_migration(mirror: Mirror, name: str) -> Migration | None:
-    """Return the job's migration, or None."""
     job = mirror.jobs.get(name)
     migration = mirror.table(MIGRATIONS).get(name)
     # Earlier releases leave the record behind when they delete a job. It must not apply to a new job of that name.
@@ -215,7 +214,6 @@ class MigrationWriter(writing.Writer):
 
 
 def _describe_for_audit(job: Job, migration: Migration, new_job: Job, new: Migration) -> tuple[AuditAction, str] | None:
-    """Return what the audit log says about a change."""
     scheduler = migration.counterpart.scheduler
     if new_job.shadow != job.shadow:
         return AuditAction.SWITCHED, f"{'given back to' if new_job.shadow else 'taken from'} {scheduler}"

@@ -18,10 +18,9 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.features.dsari import job_watcher as module
 from dkronpy.features.dsari.config_files import read_config_files
-from dkronpy.features.dsari.job_watcher import JobWatcher
+from dkronpy.features.dsari.job_watcher import DirectoryVersions, JobWatcher
 from dkronpy.features.dsari.kinds import SOURCES
 from dkronpy.features.dsari.model import SourceReport, SourceState
-from dkronpy.features.dsari.sources import DirectoryVersions
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode, api_node

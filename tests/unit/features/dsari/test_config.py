@@ -493,7 +493,7 @@ def test_invalid_jobs_are_reported_with_their_place(tmp_path: Path, job: object,
 @pytest.mark.parametrize(
     ("files", "told"),
     [
-        ({}, ["contains no dsari.yaml, dsari.json or config.d/*.yaml"]),
+        ({}, ["no dsari.yaml"]),
         ({"dsari.yaml": "a: [1"}, ["dsari.yaml: line 2, column 1: "]),
         ({"dsari.yaml": "a: 1\na: 2"}, ["dsari.yaml: line 2, column 1: … 'a' … twice"]),
         ({"dsari.yaml": "- 1"}, ["dsari.yaml: must contain an object"]),

@@ -148,7 +148,6 @@ def parse_command_and_stdin(text: str, cron: CronKind) -> tuple[str, str]:
 
 
 def strip_record_prefix(command: str) -> str:
-    """Return a command without the `dkron record` before it."""
     recorded = RECORD_PREFIX_PATTERN.match(command)
     return command[recorded.end() :] if recorded else command
 

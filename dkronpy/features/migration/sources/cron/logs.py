@@ -7,7 +7,7 @@ import re
 import socket
 import time
 import zlib
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
@@ -137,7 +137,7 @@ def _list_log_files(path: Path) -> list[_CronLogFile]:
 
 
 def _read_backwards(files: Sequence[_CronLogFile], zone: Zone, since: TimeNs, now: TimeNs) -> CronLog:
-    parts: list[list[str]] = []
+    lines: deque[str] = deque()
     begin = now
     searched = 0
     reached_since = False
@@ -145,22 +145,18 @@ def _read_backwards(files: Sequence[_CronLogFile], zone: Zone, since: TimeNs, no
     for file in files:
         # A compressed file must be read in full. Skip a large one if it could only show that cron logs here at all.
         too_large = file.path.suffix == ".gz" and searched + 20 * file.size > _MAX_SEARCH_BYTES
-        if too_large and not any(parts) and begin <= since:
+        if too_large and not lines and begin <= since:
             break
         for block in _read_blocks(file.path):
-            parts.append(_find_run_lines(block))
+            lines.extendleft(reversed(_find_run_lines(block)))
             searched += len(block)
             if stamp := _first_stamp(block, zone, now):
                 begin = stamp.late
                 # Don't stop within an hour that the clock repeated: only the order of its lines tells their times.
                 reached_since = stamp.early == stamp.late <= since
-            if (reached_since if any(parts) else searched > _MAX_SEARCH_BYTES) or time.monotonic() > deadline:
-                return CronLog("", begin, now, _parse_blocks(parts, zone, now))
-    return CronLog("", begin - 1, now, _parse_blocks(parts, zone, now))
-
-
-def _parse_blocks(parts: Sequence[Sequence[str]], zone: Zone, now: TimeNs) -> list[log_lines.CronEvent]:
-    return log_lines.parse_syslog_events((line for part in reversed(parts) for line in part), zone, now)
+            if (reached_since if lines else searched > _MAX_SEARCH_BYTES) or time.monotonic() > deadline:
+                return CronLog("", begin, now, log_lines.parse_syslog_events(lines, zone, now))
+    return CronLog("", begin - 1, now, log_lines.parse_syslog_events(lines, zone, now))
 
 
 def _read_blocks(path: Path) -> Iterator[bytes]:

@@ -11,7 +11,6 @@ from dkronpy.core.model.names import UniqueNameGenerator
 from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
 from dkronpy.features.migration.sources.cron.files import UNKNOWN_MACHINE, has_user_column, is_script
@@ -36,7 +35,9 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
     cron = known_cron or CronKind.VIXIE
     cron_hint = "" if known_cron else "say which cron reads the crontab"
     jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, cron_hint=cron_hint)])
-    documents = [_build_document(job, pasted) for job in jobs]
+    options = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
+    defaults = {field: value for field, value in options.items() if value}
+    documents: list[Json] = [{} if job.problem else {**defaults, **job.document} for job in jobs]
     earlier = find_earlier_jobs(documents, map(asdict, stored))
     names = UniqueNameGenerator(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
     crontab_entries = [*parse_entries(pasted.text, cron)]
@@ -52,8 +53,3 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
         problem = job.problem.removeprefix(f"{job.location}: ")
         lines.append(PastedLine(entry.number, entry.line, documents[index], notes, problem, earlier.get(index, "")))
     return PastedLines(system, cron, "" if known_cron else describe_ambiguous_line(pasted.text), lines)
-
-
-def _build_document(job: ImportedJob, pasted: PastedCrontab) -> Json:
-    defaults = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
-    return {} if job.problem else {**{field: value for field, value in defaults.items() if value}, **job.document}

@@ -108,7 +108,6 @@ def parse_times(text: str, cron: CronKind = CronKind.VIXIE) -> CrontabTimes:
 
 @functools.lru_cache(maxsize=16384)
 def cron_fires(text: str, timezone: str, after: TimeNs, count: int, cron: CronKind = CronKind.VIXIE) -> list[TimeNs]:
-    """Return the next times at which cron would run the line."""
     return list(islice(_iterate_fires(parse_times(text, cron).values, get_zone(timezone), after, cron), count))
 
 

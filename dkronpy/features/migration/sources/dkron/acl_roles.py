@@ -152,7 +152,6 @@ def _describe_lost_rights(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterat
 
 
 def _describe_unused_rules(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
-    """Yield a message for each rule that has no effect on the roles."""
     job_requests = {request.format(jobs) for ability in _ABILITIES for request in ability.requests for jobs in ranks}
     requests = [request.split(" ", 1) for request in job_requests]
     requests += [["read", path] for path in (*_REQUIRED_PATHS, *_STATUS_PATHS)]

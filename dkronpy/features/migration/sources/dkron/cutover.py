@@ -234,7 +234,6 @@ class DkronCutover:
         return jobs
 
     def _runs_with_dependents(self, old_job: Json, past: PastRuns) -> Iterator[tuple[str, PastRuns]]:
-        """Yield the name and the runs of a job and of each of its dependents."""
         yield old_job["name"], past
         for dependent in self._with_dependents(old_job)[1:]:
             yield dependent["name"], self._cluster.read_runs(dependent, time_ns() - _STORE_LAG_NS)

@@ -40,7 +40,6 @@ _EXECUTION_FIELDS: Final = ExecutionSpec.__struct_fields__
 
 
 def is_dkronpy_job(job: Json) -> bool:
-    """Whether a job's JSON comes from dkronpy rather than Dkron."""
     return "catchup" in job
 
 
@@ -115,7 +114,6 @@ def convert_dump(dump: DkronDump, *, now: TimeNs) -> list[ImportedJob]:
 
 
 def _source_fires(source: Json, document: Json, dialect: DkronDialect) -> SourceFires:
-    """Return the job's fires by Dkron's rules."""
     name = str(source.get("name"))
     schedule = source.get("schedule") or ""
     timezone = document.get("timezone") or ""
@@ -217,9 +215,8 @@ def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: DkronDialec
             counted += 1
         elif len(rest) == 1 and dialect is DkronDialect.V1 and rest[0] in ("", "0"):
             converted[key] = text
-            draft.add_change(
-                ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
-            )
+            note = f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
+            draft.add_change(ChangeKind.COUNT, note)
         elif len(rest) > 1 and dialect is DkronDialect.V4 and strip_tag_count(value) != value:  # such as `a:b:2`
             converted[key] = text
             note = f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"

@@ -52,7 +52,6 @@ class PastRuns(NamedTuple):
 
     @property
     def newest_group(self) -> TimeNs:
-        """The newest group; 0 if there is none."""
         return self.runs[-1].group if self.runs else 0
 
     def between(self, since: TimeNs, until: TimeNs) -> tuple[OldRun, ...]:

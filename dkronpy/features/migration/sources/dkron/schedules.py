@@ -155,6 +155,7 @@ def _fires_on_day(day: date, clock: Iterable[tuple[int, ...]], zone: ZoneInfo) -
 
 # ---- Translates Dkron's schedules into ones that fire at the same times here.
 
+_NO_ZONE_NOTE: Final = "it has no time zone: Dkron used its server's, and this server uses its own ({})"
 _WILDCARD_CHARS: Final = ("*", "?")
 _ZONE_PREFIX_PATTERN: Final = re.compile(r"(?:CRON_)?TZ=(\S+)\s+")
 
@@ -169,7 +170,7 @@ def translate_schedule(
     changes = list[ImportChange]()
     if not text.startswith("@"):
         if not timezone and not prefix:
-            changes.append(_zone_change())
+            changes.append(ImportChange(ChangeKind.ZONE, _NO_ZONE_NOTE.format(local_zone())))
         return prefix + _translate_fields(text, dialect, job, changes), changes
     name, _, rest = text.partition(" ")
     if name in NAMED_SCHEDULES:
@@ -177,7 +178,7 @@ def translate_schedule(
             note = f"{name} used the time zone of Dkron's server; here it uses {timezone}"
             changes.append(ImportChange(ChangeKind.NAMED_ZONE, note))
         elif not timezone:
-            changes.append(_zone_change())
+            changes.append(ImportChange(ChangeKind.ZONE, _NO_ZONE_NOTE.format(local_zone())))
     elif name == "@every":
         rounded = format_duration(max(parse_duration(rest) // SECOND, 1) * SECOND)
         if parse_duration(rounded) != parse_duration(rest):
@@ -189,11 +190,6 @@ def translate_schedule(
     elif name == "@at" and parse_rfc3339(rest.strip()) <= now:
         changes.append(ImportChange(ChangeKind.PAST, f"{text} has passed, so the job never fires, as in Dkron"))
     return prefix + text, changes
-
-
-def _zone_change() -> ImportChange:
-    note = f"it has no time zone: Dkron used its server's, and this server uses its own ({local_zone()})"
-    return ImportChange(ChangeKind.ZONE, note)
 
 
 def _translate_fields(text: str, dialect: DkronDialect, job: str, changes: list[ImportChange]) -> str:

@@ -56,7 +56,6 @@ def read_store(name: str, access: DkronStoreAccess) -> DkronDump:
 
 
 def _import_optional(kind: str, module: str) -> Any:
-    """Import a module that a kind of store needs."""
     try:
         return import_module(module)
     except ImportError as error:

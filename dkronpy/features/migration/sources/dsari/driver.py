@@ -21,13 +21,8 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.dsari.config import parse_config
 from dkronpy.features.dsari.config_files import read_config_files
 from dkronpy.features.dsari.values import DsariConfigError
-from dkronpy.features.migration.model.migration import (
-    OUTPUT_TAIL_CHARS,
-    CutoverResult,
-    MigratingJob,
-    Observation,
-    OldRun,
-)
+from dkronpy.features.migration.model import migration as model
+from dkronpy.features.migration.model.migration import CutoverResult, MigratingJob, Observation, OldRun
 from dkronpy.features.migration.sources.contract import SchedulerDriver
 from dkronpy.features.migration.sources.dsari.importer import find_data_location
 from dkronpy.features.migration.sources.dsari.runs import RUN_COLUMNS, DsariRun, DsariRunIndex, read_rows
@@ -135,7 +130,7 @@ def _to_old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
     tail = None
     if data_dir is not None:
         with suppress(DsariOutputError):  # the run is still compared, without its output
-            tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL_CHARS)  # a character has up to four bytes
-    output = None if tail is None else tail.decode(errors="replace")[-OUTPUT_TAIL_CHARS:]
+            tail = output_tail(data_dir, run, 4 * model.OUTPUT_TAIL_CHARS)  # a character has up to four bytes
+    output = None if tail is None else tail.decode(errors="replace")[-model.OUTPUT_TAIL_CHARS :]
     code = run.exit_code
     return OldRun(run.started, fire=run.fire, finished=run.finished, success=code == 0, exit_code=code, output=output)

@@ -244,7 +244,6 @@ class DsariRunIndex:
         yield from map(DsariRun._make, self._database.execute(_SELECT_SQL, (job,)))
 
     def count_ended_before(self, job: str, time: TimeNs, *, failed: bool) -> int:
-        """Return how many runs with this result ended before a time."""
         query = "SELECT count(*) FROM runs WHERE job = ? AND finished < ? AND (exit_code != 0) = ?"
         return self._database.execute(query, (job, time, failed)).fetchone()[0]
 
@@ -273,12 +272,9 @@ def _local_sort_key(row: Row) -> tuple[str, ...]:
 
 def _build_row(row: Row, times: RunTimes) -> Row:
     job, run, *_, code, trigger_type, trigger_data, run_data = row
-    return (job, str(run), *times, code, trigger_type, _to_json(trigger_data), _to_json(run_data))
-
-
-def _to_json(value: Any) -> str:
-    """Return data as JSON. MongoDB holds the objects themselves, which may contain times."""
-    return value if isinstance(value, str) else json.dumps(value, default=str)
+    # MongoDB holds objects instead of JSON, and they may contain times.
+    texts = [data if isinstance(data, str) else json.dumps(data, default=str) for data in (trigger_data, run_data)]
+    return (job, str(run), *times, code, trigger_type, *texts)
 
 
 def _resolve_times(values: Row, *, again: bool = False) -> RunTimes:

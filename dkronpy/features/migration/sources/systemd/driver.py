@@ -92,7 +92,7 @@ def _observe_entries(subject: MigratingJob, entries: Sequence[JournalEntry], zon
     """Return what one machine's entries say about a timer; None if they don't mention it."""
     name = subject.job.name
     counterpart = subject.counterpart
-    user = bool(subject.counterpart.user)
+    user = bool(counterpart.user)
     try:
         timing = _imported_timing(counterpart, zone)
     except ValueError as error:

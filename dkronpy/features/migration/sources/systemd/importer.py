@@ -94,7 +94,6 @@ def _description(unit: SystemdUnit) -> str:
 
 
 def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: SpecifierExpander) -> SystemdUnit:
-    """Return the service that a timer starts."""
     name = timer.last("Timer", "Unit", f"{timer.name.removesuffix('.timer')}.service").read(expand)
     if not name.endswith(".service"):
         raise UnitError(f"{timer.path} starts {name}, which is no service: write a job for each service that it starts")

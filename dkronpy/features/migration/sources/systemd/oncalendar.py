@@ -117,7 +117,6 @@ class OnCalendar:
         ]
 
     def _only_fire(self) -> TimeNs | None:
-        """Return the only fire, if there is exactly one."""
         parts = (self.years, self.months, self.days, self.hours, self.minutes, self.seconds)
         if self.weekdays or self.from_end or any(len(part) != 1 for part in parts):
             return None

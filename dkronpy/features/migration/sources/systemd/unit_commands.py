@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from dkronpy.features.migration.sources.systemd.unit_files import SystemdUnit, UnitError, split_commands
 from dkronpy.features.migration.sources.systemd.unit_paths import SYSTEM_UNIT_DIRS
@@ -59,8 +58,7 @@ def _unescape(text: str) -> str:
     return re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), data).decode(errors="replace")
 
 
-@dataclass(frozen=True)
-class UnitCommand:
+class UnitCommand(NamedTuple):
     """A unit's command, translated into a `line` for a shell."""
 
     line: str

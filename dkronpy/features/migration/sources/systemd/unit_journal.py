@@ -50,7 +50,6 @@ class TimerTiming(NamedTuple):
         return self.delay + _MAX_STARTUP_NS
 
     def fires(self, after: TimeNs) -> Iterator[TimeNs]:
-        """Yield the timer's scheduled times after `after`."""
         return heapq.merge(*(self._fires(calendar, after) for calendar in self.calendars))
 
     def _fires(self, calendar: OnCalendar, after: TimeNs) -> Iterator[TimeNs]:

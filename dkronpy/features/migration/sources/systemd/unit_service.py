@@ -125,7 +125,6 @@ def _read_account(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpand
 
 
 def _read_environment(draft: JobDraft, service: SystemdUnit, expand: SpecifierExpander) -> dict[str, str]:
-    """Return the variables of `Environment=`."""
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
         ignored: list[str] = []
@@ -162,7 +161,6 @@ def _read_environment_files(draft: JobDraft, service: SystemdUnit) -> tuple[list
 
 
 def _read_commands(service: SystemdUnit, env: dict[str, str], from_files: dict[str, str]) -> list[UnitCommand]:
-    """Return the service's commands in order."""
     known = {name: value for name, value in env.items() if name not in from_files}
     split = [name for name, value in from_files.items() if not unit_commands.splits_alike(value)]
     commands: list[UnitCommand] = []

@@ -16,7 +16,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import Final
 
 import msgspec
 
@@ -120,9 +120,9 @@ def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]])
 def _restore(snapshot: Path) -> _RaftReplay:
     """Read a snapshot. Raises ValueError if it is damaged."""
     try:
-        with _open(snapshot / "meta.json") as file:
+        with open(snapshot / "meta.json", "rb", opener=_open_without_atime) as file:
             meta = msgspec.json.decode(file.read(), type=raft.SnapshotMeta)
-        with _open(snapshot / "state.bin") as file:
+        with open(snapshot / "state.bin", "rb", opener=_open_without_atime) as file:
             if not meta.matches_checksum(file):
                 raise ValueError("state.bin does not have the checksum in meta.json")
             state = DkronState()
@@ -178,7 +178,7 @@ def _list_snapshots(folder: Path) -> list[tuple[int, Path]]:
 @contextmanager
 def _map_log(path: Path) -> Generator[bytes | mmap.mmap]:
     """Yield the log's bytes, while holding a lock that keeps Dkron from starting."""
-    with _open(path) as file:
+    with open(path, "rb", opener=_open_without_atime) as file:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -188,10 +188,6 @@ def _map_log(path: Path) -> Generator[bytes | mmap.mmap]:
             yield mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) if path.stat().st_size else b""
         finally:
             fcntl.flock(file, fcntl.LOCK_UN)  # the mapping would keep the lock
-
-
-def _open(path: Path) -> BinaryIO:
-    return open(path, "rb", opener=_open_without_atime)
 
 
 def _open_without_atime(path: str | Path, flags: int) -> int:

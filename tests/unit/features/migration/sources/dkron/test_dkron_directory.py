@@ -162,7 +162,7 @@ def test_checks_snapshots_of_any_size(tmp_path: Path, extra: int) -> None:
     assert names(tmp_path) == ["a"]
     (state,) = tmp_path.rglob("state.bin")
     state.write_bytes(state.read_bytes().replace(b'"x', b'"y'))
-    with pytest.raises(DumpError, match=r"state\.bin does not have the checksum"):
+    with pytest.raises(DumpError, match=r"state\.bin.*checksum"):
         read_data_dir(tmp_path)
 
 

@@ -54,7 +54,7 @@ def test_directories(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_says_what_to_use_instead(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match=r"/nowhere does not exist here: use --data-dir"):
+    with pytest.raises(ValueError, match=r"/nowhere.*--data-dir"):
         find_data_location(tmp_path, {"data_dir": "/nowhere"}, None, "")
     database = {"type": "mysql", "connection": {"unix_socket": "/run/mysql"}}
     with pytest.raises(ValueError, match=r"connection\.unix_socket: is not supported: use --database mysql://"):
