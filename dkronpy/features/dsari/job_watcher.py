@@ -25,7 +25,6 @@ from dkronpy.features.dsari.model import RELEASE_OFFSET_NS, SourceRecord, Source
 from dkronpy.features.dsari.values import DsariConfigError
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.writing import Writer
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.threads import DaemonThreadPool
 
@@ -174,7 +173,7 @@ def _is_user_created(record: Job | ConcurrencyGroup) -> bool:
 # ---- Decides which server's files apply if the servers have different versions of the directory.
 
 
-class DirectoryVersions(Writer):
+class DirectoryVersions(writing.Writer):
     """Stores the current version of each directory. The newest files win, and the larger digest breaks a tie."""
 
     def is_current(self, directory: str, digest: str) -> bool:

@@ -2,8 +2,8 @@
 
 Values that are merely invalid here are left to `core/planner/dkron_compat.py`, which the API uses, too. The rules in
 this module can't be shared with the API. They depend on Dkron's version (schedules, tags) or on its other jobs (a
-missing parent). Or they change what a request means differently (`shell: yes`, a tag `a:b:2` or null) or must not
-contain (a name with invalid characters)."""
+missing parent). Or they rewrite values that the API must read differently (`shell: yes`, the tag `a:b:2`, a null tag)
+or must reject (a name with invalid characters)."""
 
 from __future__ import annotations
 

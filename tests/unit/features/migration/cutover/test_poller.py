@@ -58,13 +58,13 @@ class Scene:
             await self.slow[question.node].wait()
         return DriverResponse(tuple(Observation(each.job.name, node=question.node) for each in question.subjects))
 
-    async def records(self) -> None:
+    async def read_records(self) -> None:
         pass
 
-    def running_twice(self) -> list[str]:
+    def jobs_running_twice(self) -> list[str]:
         return self.twice
 
-    async def wanted_since(self) -> dict[str, int]:
+    async def read_observation_starts(self) -> dict[str, int]:
         self.reads += 1
         return {"a": 5}
 
