@@ -18,9 +18,9 @@ from answer_schemas import AnswerSchemas, Schema, descriptions, reference
 
 from dkronpy.api.base.describe import Doc, HttpHeader, MediaTypes
 from dkronpy.api.base.idempotency import IDEMPOTENCY_KEY
-from dkronpy.api.base.pages import PING_PATH
 from dkronpy.api.base.parameters import InBody, InPath
 from dkronpy.api.base.query import InQuery
+from dkronpy.api.base.requests import PING_PATH
 from dkronpy.api.base.responses import PROBLEM_JSON, JsonResponse
 from dkronpy.api.base.routing import HandlerArgument, Resource, inspect_arguments, route
 from dkronpy.core.model.auth.roles import Permission

@@ -7,13 +7,12 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.auth.accounts import RoleRoutes, SessionRoutes, TokenRoutes, UserRoutes
+from dkronpy.api.auth.accounts import AccountRoutes, RoleRoutes
 from dkronpy.api.auth.callers import Authenticator
-from dkronpy.api.auth.link_owners import LinkOwners
+from dkronpy.api.auth.link_owners import LinkOwners, OwnerMaintenance
 from dkronpy.api.auth.links import LinkRoutes
 from dkronpy.api.auth.middleware import ApiMiddleware
 from dkronpy.api.auth.oidc.routes import SignInRoutes
-from dkronpy.api.auth.owner_check import OwnerMaintenance
 from dkronpy.api.base.access import VisibilityCache
 from dkronpy.api.base.context import ApiContext, ApiHooks, Services
 from dkronpy.api.base.execution_reader import ExecutionReader
@@ -22,37 +21,34 @@ from dkronpy.api.base.requests import MAX_BODY_BYTES
 from dkronpy.api.base.routing import Resource
 from dkronpy.api.base.streams import SseStreams
 from dkronpy.api.cluster.expvar import ExpvarRoutes
-from dkronpy.api.cluster.joining import JoiningRoutes
+from dkronpy.api.cluster.join_command import JoiningRoutes
 from dkronpy.api.cluster.monitoring import HealthRoutes, MetricsRoutes
 from dkronpy.api.cluster.nodes import ExecutorRoutes, NodeRoutes
 from dkronpy.api.cluster.pause import PauseRoutes
 from dkronpy.api.cluster.routes import ClusterRoutes, KeyringRoutes, SettingsRoutes
 from dkronpy.api.cluster.servers import ServerRoutes
 from dkronpy.api.jobs.apply import ApplyRoutes
-from dkronpy.api.jobs.audit_log import AuditLogRoutes, ChangeRoutes
+from dkronpy.api.jobs.audit_log import AuditLogRoutes
 from dkronpy.api.jobs.calendars import CalendarRoutes
-from dkronpy.api.jobs.folders import FolderRoutes
+from dkronpy.api.jobs.folders import JobSearchRoutes
 from dkronpy.api.jobs.graph import GraphRoutes
 from dkronpy.api.jobs.groups import GroupRoutes
 from dkronpy.api.jobs.restore import RestoreRoutes
 from dkronpy.api.jobs.routes import JobRoutes
-from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
-from dkronpy.api.jobs.search import JobSearchRoutes
+from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes
 from dkronpy.api.jobs.secrets import SecretRoutes
 from dkronpy.api.openapi import OpenApiRoutes
 from dkronpy.api.runs.backfills import BackfillRoutes
 from dkronpy.api.runs.executions import ExecutionRoutes
 from dkronpy.api.runs.explain import ExplainRoutes
 from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
-from dkronpy.api.runs.history import HistoryRoutes, RetentionRoutes
+from dkronpy.api.runs.history import HistoryRoutes
 from dkronpy.api.runs.imports import ImportRoutes
 from dkronpy.api.runs.output import OutputRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
-MAINTENANCE_KEY: Final = web.AppKey("upkeep", OwnerMaintenance)
+MAINTENANCE_KEY: Final = web.AppKey("maintenance", OwnerMaintenance)
 """The key of the background work that the agent has to run while it serves the application."""
-
-
 RouteFactory = Callable[[ApiContext], Iterable[Resource]]
 
 
@@ -62,19 +58,17 @@ def create_application(
     """Build the API of one server: the core's routes with the features' `hooks`, and the routes from their `factories`.
     Turn off the access log of the aiohttp runner, because the paths of signed links are secrets."""
     job_json.extend([one.job_fields for one in hooks])
-    callers = Authenticator(services)
-    admission = ApiMiddleware(services, callers, hooks)
-    streams = SseStreams(admission.is_still_allowed, admission.add_headers)
+    authenticator = Authenticator(services)
+    middleware = ApiMiddleware(services, authenticator, hooks)
+    streams = SseStreams(middleware.is_still_allowed, middleware.add_headers)
     executions = ExecutionReader(services.mirror, services.history, services.catalog.feed)
-    context = ApiContext(services, job_json, executions, streams, VisibilityCache(services.mirror), hooks)
+    context = ApiContext(services, job_json, executions, streams, VisibilityCache(services.mirror).get, hooks)
     app = web.Application(client_max_size=MAX_BODY_BYTES)
-    owners = LinkOwners(context, callers)
+    owners = LinkOwners(context, authenticator)
     app[MAINTENANCE_KEY] = OwnerMaintenance(services, owners)
     resources = (
         JobRoutes(context),
-        FolderRoutes(context),
         JobSearchRoutes(context),
-        ZoneRoutes(context),
         ExecutionRoutes(context),
         RunRoutes(context),
         TriggerRoutes(context),
@@ -89,7 +83,6 @@ def create_application(
         SecretRoutes(context),
         BackfillRoutes(context),
         ExplainRoutes(context),
-        ChangeRoutes(context),
         AuditLogRoutes(context),
         RestoreRoutes(context),
         ApplyRoutes(context),
@@ -99,12 +92,9 @@ def create_application(
         GraphRoutes(context),
         GroupRoutes(context),
         RoleRoutes(context),
-        TokenRoutes(context, callers, owners),
+        AccountRoutes(context, authenticator, owners),
         SettingsRoutes(context),
-        SignInRoutes(context, callers.access_of_user),
-        SessionRoutes(context, callers),
-        UserRoutes(context, callers, owners),
-        RetentionRoutes(context),
+        SignInRoutes(context, authenticator.access_of_user),
         KeyringRoutes(context),
         JoiningRoutes(context),
         ServerRoutes(context),
@@ -116,7 +106,7 @@ def create_application(
         ExpvarRoutes(context),
         *(resource for factory in factories for resource in factory(context)),
     )
-    app.add_routes(admission.wrap_routes(route for resource in resources for route in resource.routes()))
+    app.add_routes(middleware.wrap_routes(route for resource in resources for route in resource.routes()))
 
     async def end_streams(_: web.Application) -> None:
         streams.close()

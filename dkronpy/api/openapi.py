@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Annotated, Any, Final
 
 import yaml
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.describe import MediaTypes
 from dkronpy.api.base.routing import Resource, route
@@ -45,16 +45,16 @@ def _describe_option(option: PluginOption) -> dict[str, Any]:
 
 class OpenApiRoutes(Resource, tag="cluster"):
     def __init__(self) -> None:
-        self._describe_option = find_openapi_file().read_text("utf-8")
+        self._document = find_openapi_file().read_text("utf-8")
 
     @route("GET /v1/openapi.yaml", Permission.SIGN_IN)
-    async def openapi(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"application/yaml": {}})]:
+    async def openapi(self, request: Request) -> Annotated[Response, MediaTypes({"application/yaml": {}})]:
         """This document."""
         # The file lacks the options of executors that other packages have installed, so they are added here.
         schemas: dict[str, Any] = {}
         for executor in known_executors().values():
             schemas |= option_schema(executor)
-        more = {name: schema for name, schema in schemas.items() if f"\n    {name}:\n" not in self._describe_option}
+        more = {name: schema for name, schema in schemas.items() if f"\n    {name}:\n" not in self._document}
         added = textwrap.indent(yaml.safe_dump(more, sort_keys=False), "    ") if more else ""
-        body = self._describe_option.replace(_SCHEMAS_HEADING, _SCHEMAS_HEADING + added, 1)
-        return web.Response(body=body.encode(), headers={"Content-Type": "application/yaml; charset=utf-8"})
+        body = self._document.replace(_SCHEMAS_HEADING, _SCHEMAS_HEADING + added, 1)
+        return Response(body=body.encode(), headers={"Content-Type": "application/yaml; charset=utf-8"})

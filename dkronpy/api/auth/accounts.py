@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.auth.callers import Authenticator
 from dkronpy.api.auth.link_owners import LinkOwners
@@ -25,8 +25,7 @@ from dkronpy.core.model.requests import TokenSpec
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.writers.accounts import all_roles
 
 # ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
@@ -41,19 +40,19 @@ _RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 
 class RoleRoutes(ContextResource, tag="access"):
     @route("GET /v1/roles", Permission.SIGN_IN)
-    async def roles(self, request: web.Request) -> list[RoleDocument]:
+    async def roles(self, request: Request) -> list[RoleDocument]:
         """The roles, the built-in ones first. Only administrators see more than the built-in roles and their own."""
         return [describe_role(role) for role in self._visible_roles(request).values()]
 
     @route("GET /v1/roles/{role}", Permission.SIGN_IN)
-    async def role(self, request: web.Request, name: RecordName) -> RoleDocument:
+    async def role(self, request: Request, name: RecordName) -> RoleDocument:
         """A role."""
         role = self._visible_roles(request).get(name)
         if role is None:
             raise _no_role(name)
         return describe_role(role)
 
-    def _visible_roles(self, request: web.Request) -> dict[str, Role]:
+    def _visible_roles(self, request: Request) -> dict[str, Role]:
         """Return the roles that the caller may see. Only administrators see the roles of other teams."""
         access = caller(request).access
         roles = all_roles(self._mirror)
@@ -63,13 +62,13 @@ class RoleRoutes(ContextResource, tag="access"):
         return {name: role for name, role in roles.items() if name in BUILT_IN_ROLES or name in own}
 
     @route("PUT /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
-    async def put_role(self, request: web.Request, name: RecordName, data: _RoleBody) -> JsonResponse[RoleDocument]:
+    async def put_role(self, request: Request, name: RecordName, data: _RoleBody) -> JsonResponse[RoleDocument]:
         """Create or replace a role. It counts at once for everybody who has it.
 
         200: The role, as changed.
         201: The new role."""
         if data.get("name") not in (None, name):
-            raise invalid(("name", f"must be {name!r}, as in the path"))
+            raise invalid("name", f"must be {name!r}, as in the path")
         if name in BUILT_IN_ROLES:
             raise _built_in_error(name)
         # Ignoring a misspelt condition would widen the role.
@@ -82,7 +81,7 @@ class RoleRoutes(ContextResource, tag="access"):
         return respond(request, describe_role(new), status=201 if old is None else 200)
 
     @route("DELETE /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
-    async def delete_role(self, request: web.Request, name: RecordName) -> RoleDocument:
+    async def delete_role(self, request: Request, name: RecordName) -> RoleDocument:
         """Delete a role that no token has. Returns the role as it was."""
         if name in BUILT_IN_ROLES:
             raise _built_in_error(name)
@@ -109,7 +108,7 @@ def _built_in_error(name: str) -> HttpError:
     return HttpError(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
 
 
-# ---- /v1/tokens: the tokens that administrators create and revoke. The token file is separate.
+# ---- Tokens that administrators create (the token file is separate), sessions, and users who leave.
 
 _OPEN_SERVER_MESSAGE: Final = (
     "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
@@ -119,7 +118,7 @@ _TokenBody = Annotated[TokenSpec, InBody(strict=True)]
 
 
 class TokenSchema(msgspec.Struct, frozen=True):
-    """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
+    """A token of the API, with the names of its roles. Only the response that creates it has its text."""
 
     name: str
     roles: tuple[str, ...]
@@ -151,103 +150,12 @@ class RevokedTokenSchema(TokenSchema, frozen=True):
     """The jobs whose ping URLs it could read. These still work."""
 
 
-@dataclass(eq=False, repr=False)
-class TokenRoutes(ContextResource, tag="access"):
-    _callers: Authenticator
-    _owners: LinkOwners
-
-    @route("GET /v1/tokens", Permission.ADMIN)
-    async def tokens(self, request: web.Request) -> list[TokenSchema]:
-        """The tokens that administrators have made, by name. The tokens of the token file are not among them."""
-        stored = sorted(self._mirror.tokens.items())
-        return [self._describe(name, token.value) for name, token in stored if not token.value.revoked]
-
-    @route("POST /v1/tokens", Permission.ADMIN, status=201, errors=[409, 503, 507])
-    async def create_token(self, request: web.Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenSchema:
-        """Make a token. Only this answer has its text.
-
-        A server that lets everybody in makes no tokens, because they would protect nothing.
-
-        name: The name under which the token's changes are recorded.
-        expires_at: Default: never.
-        expires_in: Instead of `expires_at`, a duration such as `90d`."""
-        if caller(request) is ANONYMOUS_CALLER:
-            raise HttpError(409, _OPEN_SERVER_MESSAGE)
-        spec = await read_spec()
-        now = self._now()
-        expires = spec.expiry_time(now)
-        if 0 < expires <= now:
-            raise invalid(("expires_at", "is in the past: write a later time"))
-        text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=author_of(request))
-        shape = NewTokenSchema(**msgspec.structs.asdict(self._describe(spec.name, record)), token=text)
-        return shape
-
-    @route("DELETE /v1/tokens/{token}", Permission.ADMIN, errors=[503, 507])
-    async def revoke_token(self, request: web.Request, name: RecordName) -> RevokedTokenSchema:
-        """Revoke a token. Its next request gets a 401 that says so, and its signed links end.
-
-        token: The token's name.
-        200: The token as it was, with the links that have ended."""
-        record = await self._catalog.tokens.revoke(name, by=author_of(request))
-        if record is None:
-            if any(token.name == name for token in self._settings().tokens):
-                fix = "remove its line on every server, and send them the signal HUP; its links end with it"
-                raise HttpError(404, f"token {name!r} is in the token file: {fix}")
-            raise HttpError(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
-        # Links of earlier releases only store a name. Bind them to this token before another one gets the name.
-        await self._owners.store_owners(name)
-        owner = LinkOwner(AuthMethod.TOKEN, record.digest)
-        links = (
-            (job, id, link)
-            for job, id, link in self._owners.usable_links(name)
-            if self._owners.find_owner(link) == owner
-        )
-        shape = RevokedTokenSchema(
-            **msgspec.structs.asdict(self._describe(name, record)),
-            links=[describe_link(self._owners, *each) for each in links],
-            made_tokens=_tokens_created_by(self._mirror, name, self._now()),
-            ping_jobs=_jobs_with_readable_pings(self._mirror, [self._callers.access_of(record.roles)]),
-        )
-        return shape
-
-    def _describe(self, name: str, token: TokenRecord) -> TokenSchema:
-        return TokenSchema(
-            name=name,
-            roles=token.roles,
-            created_at=time_or_null(token.since),
-            created_by=token.by,
-            expires_at=time_or_null(token.expires),
-            used_at=time_or_null(token.used),
-            used_from=token.used_from,
-            expired=token.is_expired(self._now()),
-        )
-
-
-def _tokens_created_by(mirror: Mirror, name: str, now: TimeNs) -> list[str]:
-    """Return the valid tokens that the user or token of this name has created."""
-    created = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
-    return sorted(each for each, token in created.items() if not (token.revoked or token.is_expired(now)))
-
-
-def _jobs_with_readable_pings(mirror: Mirror, accesses: list[Access]) -> list[str]:
-    """Return the jobs whose ping URLs somebody with these roles can read."""
-    jobs = (stored.value for name in sorted(mirror.pings) if (stored := mirror.jobs.get(name)) is not None)
-    return [
-        job.name
-        for job in jobs
-        if job.is_external and any(one.allows(Permission.EDIT, job.name, job) for one in accesses)
-    ]
-
-
-# ---- The sessions of users who have signed in at the identity provider.
-
-
 class SessionSchema(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
-    """Somebody who has signed in at the identity provider."""
+    """The session of a user who has signed in at the identity provider."""
 
     id: str
     name: str
-    """The person, as changes name them."""
+    """The name under which the user's changes are recorded."""
     roles: list[str]
     created_at: Timestamp
     expires_at: Timestamp
@@ -255,40 +163,6 @@ class SessionSchema(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
     """When it was last used, within five minutes."""
     used_from: str
     """The address from which it was last used."""
-
-
-@dataclass(eq=False, repr=False)
-class SessionRoutes(ContextResource, tag="access"):
-    _callers: Authenticator
-
-    @route("GET /v1/sessions", Permission.ADMIN)
-    async def sessions(self, request: web.Request) -> list[SessionSchema]:
-        """The open sessions of users who have signed in at the identity provider, newest first."""
-        return [self._describe(id, session) for id, session in self._catalog.sessions.list_active().items()]
-
-    @route("DELETE /v1/sessions/{session}", Permission.ADMIN, errors=[503, 507])
-    async def end_session(self, request: web.Request, id: PathText) -> SessionSchema:
-        """End a session. Returns the session, as it was."""
-        session = await self._catalog.sessions.end(id, by=author_of(request))
-        if session is None:
-            raise HttpError(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
-        return self._describe(id, session)
-
-    def _describe(self, id: str, session: WebSession) -> SessionSchema:
-        return SessionSchema(
-            id=id,
-            name=session.name,
-            roles=[
-                role.name for role in self._callers.access_of_user(SignedInUser(session.name, session.groups)).roles
-            ],
-            created_at=format_rfc3339(session.since),
-            expires_at=format_rfc3339(session.expires),
-            used_at=format_rfc3339(session.used),
-            used_from=session.used_from,
-        )
-
-
-# ---- /v1/people: ends all access of a user who leaves the organisation.
 
 
 class LeaverSchema(msgspec.Struct, frozen=True):
@@ -304,41 +178,132 @@ class LeaverSchema(msgspec.Struct, frozen=True):
     in_token_file: bool
     """Whether this server's token file has a token of this name. It still works, and so do its links."""
     made_tokens: list[str]
-    """The tokens that they have made, and that still work."""
+    """The tokens that the user has created, and that still work."""
     ping_jobs: list[str]
-    """The jobs whose ping URLs they could read. These still work."""
+    """The jobs whose ping URLs the user could read. These URLs still work."""
 
 
 @dataclass(eq=False, repr=False)
-class UserRoutes(ContextResource, tag="access"):
+class AccountRoutes(ContextResource, tag="access"):
     _callers: Authenticator
     _owners: LinkOwners
 
+    @route("GET /v1/tokens", Permission.ADMIN)
+    async def tokens(self, request: Request) -> list[TokenSchema]:
+        """The tokens that administrators have made, by name. The tokens of the token file are not among them."""
+        stored = sorted(self._mirror.tokens.items())
+        return [self._describe_token(name, token.value) for name, token in stored if not token.value.revoked]
+
+    @route("POST /v1/tokens", Permission.ADMIN, status=201, errors=[409, 503, 507])
+    async def create_token(self, request: Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenSchema:
+        """Make a token. Only this answer has its text.
+
+        A server that lets everybody in makes no tokens, because they would protect nothing.
+
+        name: The name under which the token's changes are recorded.
+        expires_at: Default: never.
+        expires_in: Instead of `expires_at`, a duration such as `90d`."""
+        if caller(request) is ANONYMOUS_CALLER:
+            raise HttpError(409, _OPEN_SERVER_MESSAGE)
+        spec = await read_spec()
+        now = self._now()
+        expires = spec.expiry_time(now)
+        if 0 < expires <= now:
+            raise invalid("expires_at", "is in the past: write a later time")
+        text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=author_of(request))
+        return NewTokenSchema(**msgspec.structs.asdict(self._describe_token(spec.name, record)), token=text)
+
+    @route("DELETE /v1/tokens/{token}", Permission.ADMIN, errors=[503, 507])
+    async def revoke_token(self, request: Request, name: RecordName) -> RevokedTokenSchema:
+        """Revoke a token. Its next request gets a 401 that says so, and its signed links end.
+
+        token: The token's name.
+        200: The token as it was, with the links that have ended."""
+        record = await self._catalog.tokens.revoke(name, by=author_of(request))
+        if record is None:
+            if any(token.name == name for token in self._settings().tokens):
+                fix = "remove its line on every server, and send them the signal HUP; its links end with it"
+                raise HttpError(404, f"token {name!r} is in the token file: {fix}")
+            raise HttpError(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
+        # Links of earlier releases only store a name. Bind them to this token before another one gets the name.
+        await self._owners.store_owners(name)
+        owner = LinkOwner(AuthMethod.TOKEN, record.digest)
+        links = [each for each in self._owners.usable_links(name) if self._owners.find_owner(each.link) == owner]
+        return RevokedTokenSchema(
+            **msgspec.structs.asdict(self._describe_token(name, record)),
+            links=[describe_link(self._owners, *each) for each in links],
+            made_tokens=self._tokens_created_by(name),
+            ping_jobs=self._jobs_with_readable_pings([self._callers.access_of(record.roles)]),
+        )
+
+    def _describe_token(self, name: str, token: TokenRecord) -> TokenSchema:
+        return TokenSchema(
+            name=name,
+            roles=token.roles,
+            created_at=time_or_null(token.since),
+            created_by=token.by,
+            expires_at=time_or_null(token.expires),
+            used_at=time_or_null(token.used),
+            used_from=token.used_from,
+            expired=token.is_expired(self._now()),
+        )
+
+    def _tokens_created_by(self, author: str) -> list[str]:
+        """Return the valid tokens that the user or token of this name has created."""
+        tokens = {name: token.value for name, token in self._mirror.tokens.items() if token.value.by == author}
+        return sorted(name for name, token in tokens.items() if not (token.revoked or token.is_expired(self._now())))
+
+    def _jobs_with_readable_pings(self, accesses: list[Access]) -> list[str]:
+        """Return the jobs whose ping URLs somebody with these roles can read."""
+        jobs = (get_job_definition(self._mirror, name) for name in sorted(self._mirror.pings))
+        external = (job for job in jobs if job is not None and job.is_external)
+        return [job.name for job in external if any(one.allows(Permission.EDIT, job.name, job) for one in accesses)]
+
+    @route("GET /v1/sessions", Permission.ADMIN)
+    async def sessions(self, request: Request) -> list[SessionSchema]:
+        """The open sessions of users who have signed in at the identity provider, newest first."""
+        return [self._describe_session(id, session) for id, session in self._catalog.sessions.list_active().items()]
+
+    @route("DELETE /v1/sessions/{session}", Permission.ADMIN, errors=[503, 507])
+    async def end_session(self, request: Request, id: PathText) -> SessionSchema:
+        """End a session. Returns the session, as it was."""
+        session = await self._catalog.sessions.end(id, by=author_of(request))
+        if session is None:
+            raise HttpError(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
+        return self._describe_session(id, session)
+
+    def _describe_session(self, id: str, session: WebSession) -> SessionSchema:
+        access = self._callers.access_of_user(SignedInUser(session.name, session.groups))
+        return SessionSchema(
+            id=id,
+            name=session.name,
+            roles=[role.name for role in access.roles],
+            created_at=format_rfc3339(session.since),
+            expires_at=format_rfc3339(session.expires),
+            used_at=format_rfc3339(session.used),
+            used_from=session.used_from,
+        )
+
     @route("DELETE /v1/people/{person}", Permission.ADMIN, errors=[503, 507])
-    async def end_person(self, request: web.Request, name: PathText) -> LeaverSchema:
+    async def end_person(self, request: Request, name: PathText) -> LeaverSchema:
         """End the sessions and signed links of somebody who leaves, and revoke the token of their name.
 
         person: The name under which their changes are recorded.
         200: What has ended, and what they may still have."""
-        catalog = self._catalog
-        mirror = self._mirror
-        users = catalog.users.find_by_name(name)
-        known = [*users, *(each for each in catalog.sessions.list_active().values() if each.name == name)]
+        author = author_of(request)
+        users = self._catalog.users.find_by_name(name)
+        known = [*users, *(each for each in self._catalog.sessions.list_active().values() if each.name == name)]
         accesses = [self._callers.access_of_user(SignedInUser(name, each.groups)) for each in known]
-        keys = {person.key for person in users}
-        sessions = await catalog.sessions.end_all(
-            lambda each: each.name == name or each.user_key in keys, by=author_of(request)
-        )
-        token = await catalog.tokens.revoke(name, by=author_of(request)) if name in mirror.tokens else None
+        keys = {user.key for user in users}
+        sessions = await self._catalog.sessions.end_all(lambda one: one.name == name or one.user_key in keys, by=author)
+        token = await self._catalog.tokens.revoke(name, by=author) if name in self._mirror.tokens else None
         if token is not None:
             accesses.append(self._callers.access_of(token.roles))
         links = [describe_link(self._owners, *each) for each in await self._owners.remove_user(name)]
         in_file = any(each.name == name for each in self._settings().tokens)
-        created = _tokens_created_by(mirror, name, self._now())
+        created = self._tokens_created_by(name)
         if not (accesses or links or in_file or created):
             raise HttpError(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
-        catalog.auditor.record(
-            author_of(request), AuditAction.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token"
-        )
-        pings = _jobs_with_readable_pings(mirror, accesses)
+        self._auditor.record(author, AuditAction.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
+        pings = self._jobs_with_readable_pings(accesses)
         return LeaverSchema(name, sessions, token is not None, links, in_file, created, pings)

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.auth.links import is_signed_link
 from dkronpy.api.auth.oidc.users import SignedInUser, find_cookie_user, find_proxy_user, matches_group
@@ -16,8 +16,7 @@ from dkronpy.api.auth.origin import is_own_page
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, ApiCaller, caller
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import Services
-from dkronpy.api.base.pages import is_ping, route_pattern
-from dkronpy.api.base.requests import SAFE_METHODS, first_segment
+from dkronpy.api.base.requests import SAFE_METHODS, first_segment, is_ping, route_pattern
 from dkronpy.api.base.responses import HttpError, unauthorized
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.credentials import AuthMethod, hash_token
@@ -39,7 +38,7 @@ class Authenticator:
         self._settings = services.settings
         self._mirror = services.mirror
         self._sessions = services.catalog.sessions
-        self._people = services.catalog.users
+        self._users = services.catalog.users
         self._tokens = services.catalog.tokens
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
@@ -48,7 +47,7 @@ class Authenticator:
         self._mirror.subscribe(lambda _: self._cached_access.cache_clear(), self._mirror.keys.role)
         self._logged_missing_roles: set[str] = set()
 
-    def authenticate(self, request: web.Request) -> ApiCaller:
+    def authenticate(self, request: Request) -> ApiCaller:
         """Return who sent the request. Raises HttpError 401."""
         settings = self._settings()
         if not settings.requires_authentication:
@@ -57,27 +56,28 @@ class Authenticator:
         if scheme.lower() != "bearer" or not secret.strip():
             if (user := self._find_user(request)) is not None:
                 return user
-            has_sign_in = settings.has_sign_in
-            first = "sign in at the dashboard, or send a token" if has_sign_in else "a token is needed: send it"
+            first = (
+                "sign in at the dashboard, or send a token" if settings.has_sign_in else "a token is needed: send it"
+            )
             raise unauthorized(f"{first} as 'Authorization: Bearer TOKEN'")
         digest = hash_token(secret.strip())
         return self._find_file_token(digest) or self._find_stored_token(digest, client_address(request, settings))
 
-    def is_still_valid(self, request: web.Request) -> bool:
+    def is_still_valid(self, request: Request) -> bool:
         """Return whether the caller of an earlier request is still signed in with the same roles."""
         try:
             return self.authenticate(request).access is caller(request).access
         except HttpError:
             return False
 
-    def _find_user(self, request: web.Request) -> ApiCaller | None:
+    def _find_user(self, request: Request) -> ApiCaller | None:
         """Return the user whom a session cookie or a trusted proxy names. Raises HttpError 401."""
         settings = self._settings()
         user = find_cookie_user(request, settings, self._sessions) or find_proxy_user(request, settings)
         if user is None or not is_own_page(request, settings):
             return None
         if not user.session:
-            self._people.note_visit(user.name, user.groups)
+            self._users.note_visit(user.name, user.groups)
         via = AuthMethod.PROVIDER if user.session else AuthMethod.PROXY
         return ApiCaller(user.name, self.access_of_user(user), user.groups, user.session, via)
 
@@ -88,7 +88,6 @@ class Authenticator:
         return self.access_of(["admin"] if any(matches_group(group, admins) for group in groups) else [], groups)
 
     def _find_file_token(self, digest: str) -> ApiCaller | None:
-        """Return the caller whose token in the token file has this digest."""
         found: ApiCaller | None = None
         for token in self._settings().tokens:
             if hmac.compare_digest(token.digest.hex(), digest):
@@ -101,14 +100,11 @@ class Authenticator:
         if found is None:
             raise _bad_token("the token is not known: check it, or ask an operator for another one")
         name, token = found
+        fix = "ask an administrator for a new one"
         if token.revoked:
-            raise _bad_token(
-                f"token {name!r} was revoked at {format_rfc3339(token.revoked)}: ask an administrator for a new one"
-            )
+            raise _bad_token(f"token {name!r} was revoked at {format_rfc3339(token.revoked)}: {fix}")
         if token.is_expired(self._now()):
-            raise _bad_token(
-                f"token {name!r} expired at {format_rfc3339(token.expires)}: ask an administrator for a new one"
-            )
+            raise _bad_token(f"token {name!r} expired at {format_rfc3339(token.expires)}: {fix}")
         self._tokens.uses.note(name, address)
         return ApiCaller(name, self.access_of(token.roles), via=AuthMethod.TOKEN, digest=token.digest)
 
@@ -169,7 +165,7 @@ _AUDITED_OBJECTS: Final = {
 All other paths are about jobs."""
 
 
-def audit_refusal(auditor: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
+def audit_refusal(auditor: Auditor, mirror: Mirror, request: Request, status: int) -> None:
     """Record the request in the audit log if `status` means that its sender lacked the permission."""
     if not _is_refusal(mirror, request, status):
         return
@@ -180,7 +176,7 @@ def audit_refusal(auditor: Auditor, mirror: Mirror, request: web.Request, status
     auditor.record(by, AuditAction.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
 
 
-def _is_refusal(mirror: Mirror, request: web.Request, status: int) -> bool:
+def _is_refusal(mirror: Mirror, request: Request, status: int) -> bool:
     is_write = request.method not in SAFE_METHODS
     match status:
         case 401:  # A read without a token only comes from a user who has yet to sign in.

@@ -3,18 +3,31 @@ token or a user, may run that job."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Final, Protocol
+from functools import partial
+from typing import Final, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
+from dkronpy.api.auth.oidc.provider import GrantRefusedError, OidcClient, ProviderError
 from dkronpy.api.auth.oidc.users import SignedInUser
 from dkronpy.api.base.access import ANONYMOUS, ApiCaller
-from dkronpy.api.base.context import ContextUser
+from dkronpy.api.base.context import ContextUser, Services
 from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import TokenScope
-from dkronpy.core.model.auth.credentials import AuthMethod, Link, LinkOwner, TokenRecord
+from dkronpy.core.model.auth.credentials import AuthMethod, Link, LinkOwner, TokenRecord, UserRecord
 from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission, find_env_refusals
 from dkronpy.core.values.environment import find_secret_names
+from dkronpy.storage.catalog.chains import get_job_definition
+from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.logs import FirstFailureLogger
+from dkronpy.util.periodic import run_periodically
+from dkronpy.util.tasks import start_critical_task
+
+log = logging.getLogger(__name__)
 
 _DELETED_TOKEN: Final = LinkOwner(AuthMethod.TOKEN, "")
 _DELETED_USER: Final = LinkOwner(AuthMethod.PROVIDER, "")
@@ -27,6 +40,12 @@ class AccessResolver(Protocol):
     def access_of(self, roles: Iterable[str]) -> Access: ...
 
     def access_of_user(self, user: SignedInUser) -> Access: ...
+
+
+class JobLink(NamedTuple):
+    job: str
+    id: str
+    link: Link
 
 
 @dataclass(eq=False, repr=False)
@@ -59,9 +78,7 @@ class LinkOwners(ContextUser):
         return link.owner or self._guess_owner(link)
 
     def _is_known(self, owner: LinkOwner, name: str) -> bool:
-        return bool(
-            self._find_token(owner, name) or self._find_scope(owner) or self._catalog.users.find_by_id(owner.id)
-        )
+        return any((self._find_token(owner, name), self._find_scope(owner), self._catalog.users.find_by_id(owner.id)))
 
     def _guess_owner(self, link: Link) -> LinkOwner | None:
         """Return the owner of a link from an earlier release, which only stored the creator's name."""
@@ -100,15 +117,13 @@ class LinkOwners(ContextUser):
         access = self._access_or_reason(owner, link.by)
         if isinstance(access, str):
             return access
-        if (stored := self._mirror.jobs.get(job)) is None:
+        if (definition := get_job_definition(self._mirror, job)) is None:
             return "the job was deleted"
-        definition = stored.value
         if not access.allows(Permission.RUN, job, definition):
             return f"the roles of {link.by} no longer allow running the job"
         secrets = (name for value in link.env.values() for name in find_secret_names(value))
-        if find_env_refusals(access, definition, link.env) or not all(
-            access.allows(Permission.EDIT, name) for name in secrets
-        ):
+        may_use_secrets = all(access.allows(Permission.EDIT, name) for name in secrets)
+        if find_env_refusals(access, definition, link.env) or not may_use_secrets:
             return f"the roles of {link.by} no longer allow the link's variables"
         return ""
 
@@ -122,24 +137,23 @@ class LinkOwners(ContextUser):
             token = self._find_token(owner, name)
             if token is None or token.revoked:
                 return f"token {name} was revoked"
-            return (
-                f"token {name} has expired" if token.is_expired(self._now()) else self._callers.access_of(token.roles)
-            )
+            if token.is_expired(self._now()):
+                return f"token {name} has expired"
+            return self._callers.access_of(token.roles)
         if (user := self._catalog.users.find_by_id(owner.id)) is None:
             return f"an administrator has ended the access of {name}"
         return user.inactive_reason(self._now()) or self._callers.access_of_user(SignedInUser(user.name, user.groups))
 
     # ---- Stores the owners in the links.
 
-    def usable_links(self, name: str = "") -> Iterator[tuple[str, str, Link]]:
-        """Yield (job, id, link) for each link that has not expired or been used up. `name` selects one owner."""
+    def usable_links(self, name: str = "") -> Iterator[JobLink]:
+        """Yield each link that has not expired or been used up. `name` selects one owner."""
         now = self._now()
         for job in sorted(self._mirror.links):
-            for id, stored in sorted(
-                self._catalog.links.list_for_job(job).items(), key=lambda item: item[1].value.since
-            ):
+            links = self._catalog.links.list_for_job(job)
+            for id, stored in sorted(links.items(), key=lambda item: item[1].value.since):
                 if stored.value.unusable_reason(now) is None and name in ("", stored.value.by):
-                    yield job, id, stored.value
+                    yield JobLink(job, id, stored.value)
 
     async def store_owners(self, name: str = "") -> None:
         """Store each link's owner, so that a later holder of the same name does not inherit the link. Also store why
@@ -150,20 +164,97 @@ class LinkOwners(ContextUser):
             if (owner := self.find_owner(link)) is not None:
                 await self._catalog.links.record_owner_status(job, id, link, owner, self.find_lost_access(job, link))
 
-    async def remove_user(self, name: str) -> list[tuple[str, str, Link]]:
-        """Delete the users of this name, and end the ownerless links that have the name. Return (job, id, link) for all
-        links that no longer work as a result. Raises StoreError."""
+    async def remove_user(self, name: str) -> list[JobLink]:
+        """Delete the users of this name, and end the ownerless links that have the name. Return all links that no
+        longer work as a result. Raises StoreError."""
         for job, id, link in [*self.usable_links(name)]:
-            await self._catalog.links.record_owner_status(
-                job, id, link, self.find_owner(link) or _DELETED_USER, link.lapse
-            )
+            owner = self.find_owner(link) or _DELETED_USER
+            await self._catalog.links.record_owner_status(job, id, link, owner, link.lapse)
         ids = set[str]()
         for user in self._catalog.users.find_by_name(name):
             await self._catalog.users.delete(user)
             ids.add(user.id)  # their links may be under an earlier name
         return [
-            (job, id, link)
+            JobLink(job, id, link)
             for job, id, link in self.usable_links()
             if (link.by == name or (link.owner is not None and link.owner.id in ids))
             and self.find_lost_access(job, link)
         ]
+
+
+# ---- The leader's background work that ends sessions and signed links when their owners lose access.
+
+
+OWNER_CHECK_INTERVAL_SECONDS: Final = 10.0
+PROVIDER_CHECK_INTERVAL_SECONDS: Final = 300.0
+
+
+class OwnerMaintenance:
+    def __init__(self, services: Services, owners: LinkOwners) -> None:
+        self._services = services
+        self._users = services.catalog.users
+        self._sessions = services.catalog.sessions
+        self._next_provider_check = 0.0
+        self._owners = owners
+
+    async def run(self) -> None:
+        """Do the checks whenever this server leads, until the task is cancelled."""
+        repeat = partial(
+            run_periodically,
+            interval_seconds=OWNER_CHECK_INTERVAL_SECONDS,
+            wait_first=True,
+            only_if=self._services.cluster.is_leader,
+            retry_on=StoreError,
+            warning="can't check whether the owners of links and sessions are still there",
+        )
+        async with asyncio.TaskGroup() as group:
+            start_critical_task(group, repeat(self.update_owners), "the owners of links")
+            start_critical_task(group, repeat(self._ask_provider_if_due), "the questions to the identity provider")
+
+    async def _ask_provider_if_due(self) -> None:
+        # This is called far more often than it is due, so that a new leader asks soon.
+        if (now := asyncio.get_running_loop().time()) >= self._next_provider_check:
+            self._next_provider_check = now + PROVIDER_CHECK_INTERVAL_SECONDS
+            await self.ask_provider()
+
+    async def update_owners(self) -> None:
+        """Update the links' owners, and delete the users who have neither links nor sessions. Raises StoreError."""
+        await self._owners.store_owners()
+        owners = (link.owner for _, _, link in self._owners.usable_links() if link.owner is not None)
+        users = (user.key for owner in owners if (user := self._users.find_by_id(owner.id)) is not None)
+        session_users = (session.user_key for session in self._sessions.list_active().values())
+        await self._users.delete_unused({*users, *session_users})
+
+    async def ask_provider(self) -> None:
+        """Ask the identity provider whether each user with a refresh token still exists. Raises StoreError."""
+        provider = OidcClient(self._services.settings(), self._services.now)
+        failures = FirstFailureLogger(log)
+        for key in [*self._services.mirror.users]:
+            stored = self._services.mirror.users.get(key)
+            if stored is None or not stored.value.sealed:
+                continue
+            try:
+                await self._check_user(provider, stored.value)
+            except StoreError:
+                raise
+            except ProviderError as error:
+                failures.failed("can't ask whether %s is still there, so nothing ends: %s", stored.value.name, error)
+            except Exception:  # no answer of the provider may stop the server
+                log.exception("can't use the identity provider's answer about %s", stored.value.name)
+
+    async def _check_user(self, provider: OidcClient, user: UserRecord) -> None:
+        token = self._users.refresh_token(user)
+        if not token or user.issuer != provider.settings.oidc_issuer:
+            await self._users.amend(user, lambda old: replace(old, sealed=""))
+            return
+        try:
+            grant = await provider.refresh(token)
+        except GrantRefusedError as error:
+            if await self._users.amend(user, lambda old: replace(old, sealed="", refused=True)):
+                log.warning("the sessions and links of %s end, because %s", user.name, error)
+                await self._sessions.end_all(lambda each: each.user_key == user.key, by=provider.settings.provider_name)
+            return
+        # The refresh may have invalidated the old token, so the new one is stored before anything else can fail.
+        confirmed = await self._users.confirm(user, grant.refresh_token or token)
+        if confirmed is not None and (groups := await provider.fetch_groups(grant, user.key)) is not None:
+            await self._users.amend(confirmed, lambda old: replace(old, groups=groups))

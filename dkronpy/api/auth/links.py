@@ -11,15 +11,15 @@ from typing import Annotated, Final
 from urllib.parse import quote
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.auth.link_owners import LinkOwners
 from dkronpy.api.base.access import author_of, caller, check_environment
 from dkronpy.api.base.describe import STRING, HtmlPage, extended_json
 from dkronpy.api.base.idempotency import result_gone
-from dkronpy.api.base.pages import route_pattern
 from dkronpy.api.base.parameters import InBody, JobName, PathText
+from dkronpy.api.base.requests import route_pattern
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunSchema, Timestamp, describe_run, time_or_null
@@ -44,7 +44,7 @@ _PAGE_TEMPLATE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}
 <form method="post"><button>Run {job}</button></form>
 """
 _LinkBody = Annotated[LinkSpec, InBody(adjust={"at": None})]
-_NewLink = Annotated[web.Response, extended_json("Link", "path", path=STRING)]
+_NewLink = Annotated[Response, extended_json("Link", "path", path=STRING)]
 
 
 class LinkSchema(msgspec.Struct, frozen=True):
@@ -84,30 +84,29 @@ class UsedLinkSchema(msgspec.Struct, frozen=True):
 class LinkRoutes(ContextResource, tag="links"):
     _owners: LinkOwners
 
-    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
+    def _replay_creation(self, request: Request, replayed: IdempotentRequest) -> Response:
         stored = self._catalog.links.list_for_job(replayed.job).get(replayed.id)
         if stored is None:
             raise result_gone(f"link {replayed.id}")
         return self._respond_created(request, replayed.job, replayed.id, stored.value)
 
-    def _respond_used(self, request: web.Request, replayed: IdempotentRequest) -> JsonResponse[UsedLinkSchema]:
+    def _respond_used(self, request: Request, replayed: IdempotentRequest) -> JsonResponse[UsedLinkSchema]:
         return respond(request, UsedLinkSchema(replayed.job, describe_run(int(replayed.id))), headers=_PRIVATE_HEADERS)
 
     @route("GET /v1/links", Permission.VIEW)
-    async def links(self, request: web.Request) -> list[LinkSchema]:
+    async def links(self, request: Request) -> list[LinkSchema]:
         """The signed links of all jobs, without their paths, the oldest first."""
-        visibility = self._context.visibility(request)
-        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._list_links(job)]
-        return links
+        visibility = self._visibility_of(request)
+        return [link for job in sorted(self._mirror.links) if visibility.sees(job) for link in self._list_links(job)]
 
     @route("GET /v1/jobs/{job}/links", Permission.VIEW)
-    async def job_links(self, request: web.Request, name: JobName) -> list[LinkSchema]:
+    async def job_links(self, request: Request, name: JobName) -> list[LinkSchema]:
         """A job's signed links, without their paths, the oldest first."""
         self._context.require_job(name)
         return self._list_links(name)
 
     @route("POST /v1/jobs/{job}/links", Permission.EDIT, status=201, replay=_replay_creation)
-    async def create_link(self, request: web.Request, name: JobName, spec: _LinkBody) -> _NewLink:
+    async def create_link(self, request: Request, name: JobName, spec: _LinkBody) -> _NewLink:
         """Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
 
         valid_for: A duration, such as 24h or 30d.
@@ -121,35 +120,36 @@ class LinkRoutes(ContextResource, tag="links"):
         id, link = await self._catalog.links.create(name, spec, by=author_of(request), owner=owner, usable=usable)
         return self._respond_created(request, name, id, link)
 
-    def _respond_created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
+    def _respond_created(self, request: Request, name: str, id: str, link: Link) -> Response:
         path = f"/v1/links/{quote(name, safe='')}/{self._catalog.links.token(name, id, link)}"
         return respond(request, describe_link(self._owners, name, id, link, path), status=201, headers=_PRIVATE_HEADERS)
 
     @route("DELETE /v1/jobs/{job}/links/{link}", Permission.EDIT, errors=[503, 507])
-    async def revoke_link(self, request: web.Request, name: JobName, id: PathText) -> LinkSchema:
+    async def revoke_link(self, request: Request, name: JobName, id: PathText) -> LinkSchema:
         """Revoke a link. Returns the link as it was.
 
         link: The link's id."""
         self._context.require_job(name)
-        link = await self._catalog.links.revoke(name, id, by=author_of(request))
-        if link is None:
-            raise _no_link(name, id)
-        return describe_link(self._owners, name, id, link)
+        return self._describe(name, id, await self._catalog.links.revoke(name, id, by=author_of(request)))
 
     @route("PUT /v1/jobs/{job}/links/{link}/owner", Permission.ADMIN, errors=[503, 507])
-    async def take_link(self, request: web.Request, name: JobName, id: PathText) -> LinkSchema:
+    async def take_link(self, request: Request, name: JobName, id: PathText) -> LinkSchema:
         """Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
 
         link: The link's id."""
         self._context.require_job(name)
         owner = await self._owners.owner_for_caller(caller(request))
-        link = await self._catalog.links.transfer(name, id, by=author_of(request), owner=owner)
+        return self._describe(
+            name, id, await self._catalog.links.transfer(name, id, by=author_of(request), owner=owner)
+        )
+
+    def _describe(self, name: str, id: str, link: Link | None) -> LinkSchema:
         if link is None:
-            raise _no_link(name, id)
+            raise HttpError(404, f"job {name!r} has no link {id[:40]!r}")
         return describe_link(self._owners, name, id, link)
 
     @route(f"GET {RUN_LINK_PATH}", Permission.NOTHING)
-    async def ask_link(self, request: web.Request, name: JobName, token: PathText) -> HtmlPage:
+    async def ask_link(self, request: Request, name: JobName, token: PathText) -> HtmlPage:
         """A page with a button that uses the link. The page itself does not run the job. Needs no token.
 
         410: The link has expired or has been used."""
@@ -161,10 +161,10 @@ class LinkRoutes(ContextResource, tag="links"):
             expires=format_rfc3339(link.expires)[:19].replace("T", " ") + " UTC",
             description=escape(link.description),
         )
-        return web.Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
+        return Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
     @route(f"POST {RUN_LINK_PATH}", Permission.NOTHING, replay=_respond_used)
-    async def use_link(self, request: web.Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkSchema]:
+    async def use_link(self, request: Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkSchema]:
         """Run the link's job. Needs no token, and ignores the body.
 
         200: The trigger is stored.
@@ -201,10 +201,6 @@ def describe_link(owners: LinkOwners, job: str, id: str, link: Link, path: str |
     )
 
 
-def is_signed_link(request: web.Request) -> bool:
+def is_signed_link(request: Request) -> bool:
     """Return whether the request uses a signed link. Such a request needs no token, and its path is a secret."""
     return route_pattern(request) in (RUN_LINK_PATH, ACKNOWLEDGE_LINK_PATH)
-
-
-def _no_link(job: str, id: str) -> HttpError:
-    return HttpError(404, f"job {job!r} has no link {id[:40]!r}")

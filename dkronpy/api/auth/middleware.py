@@ -5,9 +5,10 @@ from __future__ import annotations
 import functools
 import logging
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from dkronpy.api.auth.callers import Authenticator, audit_refusal
 from dkronpy.api.auth.links import is_signed_link
@@ -15,17 +16,13 @@ from dkronpy.api.auth.origin import OriginGuard
 from dkronpy.api.base.access import ANONYMOUS_CALLER, CALLER, caller, check_access, required_permission, requires
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks, Services
-from dkronpy.api.base.pages import is_ping, route_pattern
-from dkronpy.api.base.requests import SAFE_METHODS
+from dkronpy.api.base.requests import SAFE_METHODS, is_ping, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import REQUEST_ORIGIN
-
-if TYPE_CHECKING:
-    from aiohttp.typedefs import Handler
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +37,7 @@ class ApiMiddleware:
         self._mirror = services.mirror
         self._callers = callers
         self._write_checks = [one.check_write for one in hooks]
-        self._gate = OriginGuard(services.settings)
+        self._origin_guard = OriginGuard(services.settings)
         self._node = services.settings().node_name
 
     def wrap_routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
@@ -53,8 +50,7 @@ class ApiMiddleware:
         return [one for same_path in by_path.values() for one in same_path]
 
     def is_still_allowed(self, request: web.Request) -> bool:
-        """Return whether the caller of an open stream is still signed in with the same roles, and may still see the job
-        in the stream's path."""
+        """Return whether the caller of an open stream still has the same roles, and may still see the path's job."""
         try:
             check_access(request, required_permission(request), self._mirror)
         except HttpError:
@@ -63,37 +59,31 @@ class ApiMiddleware:
 
     def add_headers(self, request: web.Request, response: web.StreamResponse) -> None:
         """Add the headers that every response has."""
-        services = self._services
         headers = response.headers
         headers["X-Whom"] = self._node
-        if (since := services.stale_since()) is not None:
+        if (since := self._services.stale_since()) is not None:
             headers["X-Stale-Since"] = format_rfc3339(since)
-        if services.settings().cors_origin:
-            headers.extend(self._gate.cors_headers(request))  # keeps an existing Vary header
+        if self._services.settings().cors_origin:
+            headers.extend(self._origin_guard.cors_headers(request))  # keeps an existing Vary header
 
     def _wrap(self, handler: Handler) -> Handler:
-        services = self._services
-        mirror = self._mirror
-        gate = self._gate
+        no_permission = Permission.NOTHING  # Python 3.11 is slow to look up members of enumerations.
 
         @functools.wraps(handler)
         async def serve(request: web.Request) -> web.StreamResponse:
-            settings = services.settings()
+            settings = self._services.settings()
             REQUEST_ORIGIN.set(client_address(request, settings))
-            if (rejection := await gate.find_rejection(request, settings)) is not None:
+            if (rejection := await self._origin_guard.find_rejection(request, settings)) is not None:
                 response: web.StreamResponse = rejection.response()
             else:
                 try:
-                    permission = (
-                        required_permission(request) if settings.requires_authentication else Permission.NOTHING
-                    )
-                    sender = request[CALLER] = (
-                        ANONYMOUS_CALLER if permission is Permission.NOTHING else self._callers.authenticate(request)
-                    )
-                    if request.match_info.get("job") in mirror.hash_ids:
-                        _use_current_name(request, mirror)
+                    permission = required_permission(request) if settings.requires_authentication else no_permission
+                    sender = ANONYMOUS_CALLER if permission is no_permission else self._callers.authenticate(request)
+                    request[CALLER] = sender
+                    if request.match_info.get("job") in self._mirror.hash_ids:
+                        _use_current_name(request, self._mirror)
                     if sender is not ANONYMOUS_CALLER:
-                        check_access(request, permission, mirror)
+                        check_access(request, permission, self._mirror)
                     if request.method not in SAFE_METHODS:
                         for guard in self._write_checks:
                             guard(request)
@@ -125,7 +115,7 @@ class ApiMiddleware:
     @requires(Permission.SIGN_IN)
     async def _handle_unrouted(self, request: web.Request) -> web.Response:
         """Answer a CORS preflight request, or redirect a path with a trailing slash. Raises HttpError 404 or 405."""
-        if (preflight := self._gate.preflight(request)) is not None:
+        if (preflight := self._origin_guard.preflight(request)) is not None:
             return preflight
         if allowed := ", ".join(sorted(await _allowed_methods(request))):
             raise HttpError(405, f"{request.method} is not allowed here: use {allowed}", headers={"Allow": allowed})
@@ -133,14 +123,12 @@ class ApiMiddleware:
         if len(path) > 1 and path.endswith("/"):
             target = request.rel_url.with_path(path[:-1], encoded=True, keep_query=True)
             if "unrouted" not in await request.app.router.resolve(request.clone(rel_url=target)):
-                return web.Response(
-                    status=301 if request.method in SAFE_METHODS else 307, headers={"Location": str(target)}
-                )
+                status = 301 if request.method in SAFE_METHODS else 307
+                return web.Response(status=status, headers={"Location": str(target)})
         raise _no_route(request)
 
 
 async def _allowed_methods(request: web.Request) -> set[str]:
-    """Return the methods that have a route for the request's path."""
     resources = request.app.router.resources()
     return {method for resource in resources for method in (await resource.resolve(request))[1]} - {"*"}
 

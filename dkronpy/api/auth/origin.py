@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from aiohttp import web
+from aiohttp.web import Request, Response
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
@@ -21,8 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from dkronpy.api.auth.links import is_signed_link
 from dkronpy.api.auth.oidc.routes import SIGN_IN_PATHS
 from dkronpy.api.base.client_address import is_from_networks, peer_address
-from dkronpy.api.base.pages import is_dashboard, is_ping
-from dkronpy.api.base.requests import SAFE_METHODS
+from dkronpy.api.base.requests import SAFE_METHODS, is_dashboard, is_ping
 from dkronpy.api.base.responses import HttpError
 from dkronpy.cluster.config import Settings
 from dkronpy.util.loops import canonical_name, is_ip_address
@@ -64,7 +63,7 @@ class OriginGuard:
         self._own_hosts: dict[str, bool] = {}
         self._machine_lookup: asyncio.Task[frozenset[str]] | None = None
 
-    async def find_rejection(self, request: web.Request, settings: Settings) -> HttpError | None:
+    async def find_rejection(self, request: Request, settings: Settings) -> HttpError | None:
         """Return the error with which to reject the request, or None to accept it. Pings (reports of external runs) are
         always accepted: other sites can't guess their paths, and their senders may use any name for this server."""
         if settings is not self._cached_settings:
@@ -78,11 +77,10 @@ class OriginGuard:
             # here has no token and no cookie, but a proxy may sign it in.
             needs_secret = settings.requires_authentication and not is_from_networks(request, settings.auth_proxy_from)
             if not (needs_secret or request.secure or is_ping(request) or await self._is_own_host(host, settings)):
-                return HttpError(
-                    421,
-                    f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
-                    f"--public-url http://{host[:100]}, or with tokens; otherwise use its address",
+                fix = (
+                    f"start the server with --public-url http://{host[:100]}, or with tokens; otherwise use its address"
                 )
+                return HttpError(421, f"this node does not serve the host {host[:100]!r}: if that name is yours, {fix}")
         origin = headers.get("Origin")
         if origin is not None:
             if not (is_own_page(request, settings) or self.is_cors_origin(origin) or is_ping(request)):
@@ -96,20 +94,23 @@ class OriginGuard:
         allowed = self._settings().cors_origin
         return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
 
-    def cors_headers(self, request: web.Request) -> Mapping[str, str]:
+    def cors_headers(self, request: Request) -> Mapping[str, str]:
         """Return the CORS headers of the response, if `--cors-origin` is set."""
         origin = request.headers.get("Origin")
         if origin is None or not self.is_cors_origin(origin):
             return {"Vary": "Origin"}
-        cors = {"Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED_HEADERS}
-        return {"Vary": "Origin", **cors}
+        return {
+            "Vary": "Origin",
+            "Access-Control-Allow-Origin": origin,
+            "Access-Control-Expose-Headers": _EXPOSED_HEADERS,
+        }
 
-    def preflight(self, request: web.Request) -> web.Response | None:
+    def preflight(self, request: Request) -> Response | None:
         """Return the response to a CORS preflight request; None for other requests and origins that are not allowed."""
         if request.method != "OPTIONS" or "Access-Control-Request-Method" not in request.headers:
             return None
         is_allowed = self.is_cors_origin(request.headers.get("Origin"))
-        return web.Response(status=204, headers=_PREFLIGHT_HEADERS) if is_allowed else None
+        return Response(status=204, headers=_PREFLIGHT_HEADERS) if is_allowed else None
 
     async def _is_own_host(self, host: str, settings: Settings) -> bool:
         known = self._own_hosts.get(host)
@@ -168,7 +169,7 @@ def is_same_origin(origin: str, host: str) -> bool:
     return bool(separator) and scheme in ("http", "https") and authority.lower() == host.lower() != ""
 
 
-def is_own_page(request: web.Request, settings: Settings) -> bool:
+def is_own_page(request: Request, settings: Settings) -> bool:
     """Return whether the request comes from a page of this server or from no page. Only then are a session cookie and a
     proxy's sign-in trusted, because requests from the pages of any site carry them."""
     origin = request.headers.get("Origin")
@@ -180,14 +181,11 @@ def is_own_page(request: web.Request, settings: Settings) -> bool:
     return request.method in SAFE_METHODS if site is None else site in ("same-origin", "none")
 
 
-def _is_page_navigation(request: web.Request) -> bool:
+def _is_page_navigation(request: Request) -> bool:
     """Whether a user follows a link on another site to the dashboard or to the page of a signed link, or comes back
     from the identity provider. That is safe, because the other site can't read the response."""
-    is_page = (
-        is_dashboard(request)
-        or request.path in SIGN_IN_PATHS
-        or (is_signed_link(request) and request.method in SAFE_METHODS)
-    )
+    is_link_page = is_signed_link(request) and request.method in SAFE_METHODS
+    is_page = is_dashboard(request) or request.path in SIGN_IN_PATHS or is_link_page
     return is_page and request.headers.get("Sec-Fetch-Mode") == "navigate"
 
 
@@ -215,11 +213,11 @@ class HttpsFiles:
         return ", ".join(map(str, self._files))
 
     def read(self) -> list[bytes]:
-        """Return the content of the files. Raises BadCertificate."""
+        """Return the content of the files. Raises BadCertificateError."""
         return [file.read() for file in self._files]
 
     def check(self) -> HttpsCredentials:
-        """Read and check the files. Raises BadCertificate."""
+        """Read and check the files. Raises BadCertificateError."""
         try:
             return _load_credentials(self)
         except (OSError, ValueError, UnsupportedAlgorithm) as error:
@@ -231,7 +229,7 @@ class ApiTls(CertificateReloader[HttpsCredentials]):
     present a certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
 
     def __init__(self, files: HttpsFiles) -> None:
-        """Raises BadCertificate."""
+        """Raises BadCertificateError."""
         super().__init__("API", files.read, files.check)
         self._requires_certificate = files.clients is not None
 
@@ -239,13 +237,10 @@ class ApiTls(CertificateReloader[HttpsCredentials]):
     def accepting(self) -> ssl.SSLContext:
         return self._certificates.context
 
-    def refusal(self, request: web.Request) -> web.Response | None:
+    def refusal(self, request: Request) -> Response | None:
         if self._requires_certificate and not request.get_extra_info("peercert"):
-            detail = (
-                "this server only answers callers with a certificate: use https://, and present one that an authority "
-                "in its http-client-ca-file has signed"
-            )
-            return HttpError(421, detail).response()
+            fix = "use https://, and present one that an authority in its http-client-ca-file has signed"
+            return HttpError(421, f"this server only answers callers with a certificate: {fix}").response()
         if request.secure or ((address := peer_address(request)) is not None and address.is_loopback):
             return None
         upgrade = {"Upgrade": "TLS/1.2, HTTP/1.1", "Connection": "Upgrade"}
@@ -256,9 +251,8 @@ def _load_credentials(files: HttpsFiles) -> HttpsCredentials:
     own = files.certificate.certificates()[0]
     check_validity_period(f"{files.certificate}: the certificate", own)
     if not _is_for_servers(own):
-        raise BadCertificateError(
-            f"{files.certificate} is not for servers: make one with the extended key usage serverAuth, or with none"
-        )
+        fix = "make one with the extended key usage serverAuth, or with none"
+        raise BadCertificateError(f"{files.certificate} is not for servers: {fix}")
     files.key.check_key_of(files.certificate, own)
     context = default_context(purpose=ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files.certificate.path, files.key.path)

@@ -10,7 +10,7 @@ from weakref import WeakKeyDictionary
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.pages import is_dashboard
+from dkronpy.api.base.requests import is_dashboard
 from dkronpy.api.base.responses import HttpError, no_job
 from dkronpy.core.model.auth.credentials import AuthMethod
 from dkronpy.core.model.auth.roles import FULL_ACCESS, Access, Permission, Refusal, find_env_refusals, find_refusals
@@ -18,13 +18,13 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.outage import Outage
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.chains import find_blocking_ancestors
+from dkronpy.storage.catalog.chains import find_blocking_ancestors, get_job_definition
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange, Versioned
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #
 # Every route declares the permission that it needs. If the path names no job, the handler itself has to leave out what
-# the caller may not see, with `Context.visibility(request)`.
+# the caller may not see, with `ApiContext.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 FORBIDDEN_HEADERS: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
@@ -55,7 +55,7 @@ def caller(request: web.Request) -> ApiCaller:
 
 def author_of(request: web.Request) -> str:
     """Return the name under which the request's changes are recorded."""
-    return caller(request).name
+    return request[CALLER].name
 
 
 def requires(permission: Permission) -> Callable[[_Handler], _Handler]:
@@ -79,13 +79,12 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
     """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path."""
     access = caller(request).access
     name = request.match_info.get("job", "")
-    stored = mirror.jobs.get(name)
-    job = None if stored is None else stored.value
+    job = get_job_definition(mirror, name)
     if access.allows(permission, name, job):
         return
     if not access.allows(permission):  # for any job, so that the response doesn't tell whether this one exists
         raise forbidden(permission)
-    if stored is None and permission is Permission.EDIT:  # the handler checks the job that it creates
+    if job is None and permission is Permission.EDIT:  # the handler checks the job that it creates
         return
     if not access.allows(Permission.VIEW, name, job):
         if request.method == "PUT" and permission is Permission.EDIT:
@@ -95,8 +94,7 @@ def check_access(request: web.Request, permission: Permission, mirror: Mirror) -
 
 
 def require_writable(request: web.Request, old: Job | None, new: Job) -> Job:
-    """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises HttpError
-    403."""
+    """Return the `new` version of a job if the caller's roles allow it. Raises HttpError 403."""
     raise_refusals(find_refusals(caller(request).access, old, new))
     return new
 
@@ -216,8 +214,7 @@ class Visibility:
         return self.unlimited or job is None or self.access.allows(Permission.VIEW, job.name, job)
 
     def allows(self, permission: Permission, name: str) -> bool:
-        stored = self._mirror.jobs.get(name)
-        return self.access.allows(permission, name, None if stored is None else stored.value)
+        return self.access.allows(permission, name, get_job_definition(self._mirror, name))
 
     def update(self, names: Iterable[str]) -> None:
         """Update the cache after the jobs of these names have changed."""
@@ -241,7 +238,7 @@ class VisibilityCache:
         mirror.subscribe(self._on_change, mirror.keys.job)
 
     def get(self, request: web.Request) -> Visibility:
-        access = caller(request).access
+        access = request[CALLER].access
         visibility = self._by_access.get(access)
         if visibility is None:
             visibility = self._by_access[access] = Visibility(self._mirror, access)

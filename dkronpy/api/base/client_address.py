@@ -7,7 +7,7 @@ from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from typing import Final
 
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.cluster.config import Settings
 from dkronpy.util.net.hosts import split_host_port
@@ -16,17 +16,17 @@ _Address = IPv4Address | IPv6Address
 _MAX_ADDRESS_CHARS: Final = 100
 
 
-def is_from_networks(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
+def is_from_networks(request: Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
     """Whether the other end of the request's connection is in one of these networks."""
     return bool(networks) and _is_in_networks(peer_address(request), networks)
 
 
-def peer_address(request: web.Request) -> _Address | None:
+def peer_address(request: Request) -> _Address | None:
     """Return the other end of the request's connection; None if it is not known."""
     return _parse_address(request.remote or "")[0]
 
 
-def client_address(request: web.Request, settings: Settings) -> str:
+def client_address(request: Request, settings: Settings) -> str:
     """Return the address of whoever sent a request; "" if it is not known.
 
     Each proxy adds the address that it sees to the end of X-Forwarded-For. So an entry only counts if the proxy that

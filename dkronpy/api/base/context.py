@@ -2,29 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
-from aiohttp import web
+from aiohttp.web import Request
 
-from dkronpy.api.base.access import Visibility, VisibilityCache, caller, require_writable
+from dkronpy.api.base.access import Visibility, caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
 from dkronpy.api.base.responses import HttpError, no_job
 from dkronpy.api.base.schemas import ToldSchema
-from dkronpy.api.base.scope import CallerScope
 from dkronpy.api.base.streams import SseStreams
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.cluster.replication.data_directory import Membership
 from dkronpy.cluster.replication.diagnostics import ClusterView
-from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.auth.roles import Permission, Refusal, find_refusals
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.model.records import Pause
+from dkronpy.core.model.references import Reference
+from dkronpy.core.planner.teams import Teams, may_run_on
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
@@ -53,47 +55,35 @@ class ApiCluster(Protocol):
 
     def members(self) -> Sequence[Member]:
         """Return every known member, including this node."""
-        ...
 
     def leader(self) -> str | None:
         """Return the name of the leader; None if there is none."""
-        ...
 
-    def is_leader(self) -> bool:
-        """Whether this node leads now."""
-        ...
+    def is_leader(self) -> bool: ...
 
     def peers(self) -> Sequence[Peer]:
         """Return the servers that take part in the election."""
-        ...
 
     def store_members(self) -> tuple[Membership, ClusterView | None]:
         """Return what this server knows of its embedded store and of the other servers; None for an outside store."""
-        ...
 
     async def remove(self, name: str) -> None:
         """Remove a node that is gone. Raises ReplicationError and StoreError."""
-        ...
 
     def keyring(self) -> ClusterKeyring | None:
         """Return the cluster's keys; None if gossip is not encrypted."""
-        ...
 
     async def wait_for_key_removal(self) -> Sequence[str]:
         """Wait until the embedded etcd rejects the removed keys. Return the servers that still accept them."""
-        ...
 
     def is_stopping(self) -> bool:
         """Whether this node has been asked to stop."""
-        ...
 
     async def leave(self) -> None:
         """Leave the cluster and stop. Returns before this is complete."""
-        ...
 
     async def dismiss(self, node: Member) -> None:
         """Make another node `leave`. Raises ConnectionError."""
-        ...
 
 
 @dataclass(frozen=True)
@@ -155,11 +145,11 @@ class ApiHooks:
         """Return the names of the cluster's open alarms."""
         return ()
 
-    async def explain_notifications(self, context: ApiContext, question: ExplainRequest) -> ToldSchema | None:
+    async def explain_notifications(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
         """Return who was notified of a job's failure, or None if no failure is on record."""
         return None
 
-    def check_write(self, request: web.Request) -> None:
+    def check_write(self, request: Request) -> None:
         """Raise HttpError to refuse a request that may change something."""
 
     def is_standby(self) -> bool:
@@ -182,24 +172,21 @@ class ApiContext:
     job_json: JobJsonCache
     executions: ExecutionReader
     streams: SseStreams
-    visibilities: VisibilityCache
+    visibility: Callable[[Request], Visibility]
+    """Returns what a request's caller may see."""
     hooks: Sequence[ApiHooks]
 
-    def visibility(self, request: web.Request) -> Visibility:
-        """Return what the request's caller may see."""
-        return self.visibilities.get(request)
-
-    def scope(self, request: web.Request) -> CallerScope:
+    def scope(self, request: Request) -> CallerScope:
         """Return the channels, groups and nodes that the request's caller may see."""
         return self.scope_of(self.visibility(request))
 
     def scope_of(self, visibility: Visibility) -> CallerScope:
-        return CallerScope(visibility, self.services.mirror, self.services.cluster.members, self.channels_by_rule)
+        return CallerScope(self, visibility)
 
     def channels_by_rule(self, job: Job) -> list[str]:
         return [name for hooks in self.hooks for name in hooks.channels_by_rule(job)]
 
-    def usable_secrets(self, request: web.Request, permission: Permission = Permission.EDIT) -> frozenset[str]:
+    def usable_secrets(self, request: Request, permission: Permission = Permission.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
         the secrets that they could use if they were an editor."""
         allows = caller(request).access.allows
@@ -244,23 +231,23 @@ class ApiContext:
                 return pause
         return None if (stored := self.services.mirror.pause) is None else stored.value
 
-    def jobs(self, request: web.Request) -> list[Versioned[Job]]:
+    def jobs(self, request: Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""
         return self.job_json.jobs(self.visibility(request))
 
-    def job_body(self, request: web.Request, job: Versioned[Job]) -> bytes:
+    def job_body(self, request: Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""
         name = job.value.name
         if not job.value.parents and name not in self.services.mirror.dependents:  # true for most jobs
             return self.job_json.body(job)
         return self.job_json.body(job, self.visibility(request).hidden_relatives(name))
 
-    def writable_job(self, request: web.Request, name: str) -> Job:
+    def writable_job(self, request: Request, name: str) -> Job:
         """Return the job of that name, if the caller may write it. Raises HttpError 403 or 404."""
         job = self.require_job(name).value
         return require_writable(request, job, job)
 
-    def require_node(self, request: web.Request, name: str) -> Member:
+    def require_node(self, request: Request, name: str) -> Member:
         """Return the node of that name, if the caller may see it. Raises HttpError 404."""
         for member in self.scope(request).members:
             if member.name == name:
@@ -268,7 +255,6 @@ class ApiContext:
         raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
 
     def require_job(self, name: str) -> Versioned[Job]:
-        """Return the job of that name. Raises HttpError 404."""
         job = self.services.mirror.jobs.get(name)
         if job is None:
             raise no_job(name)
@@ -286,6 +272,84 @@ class ContextUser:
         self._mirror = services.mirror
         self._catalog = services.catalog
         self._auditor = services.catalog.auditor
+        self._history = services.history
+        self._executions = self._context.executions
+        self._visibility_of = self._context.visibility
         self._cluster = services.cluster
         self._settings = services.settings
         self._now = services.now
+
+
+# ---- Which channels, concurrency groups and nodes a caller may see and use. `access.py` decides that for jobs.
+
+
+class CallerScope:
+    """One caller's view of the objects that jobs use. It caches its results, so create a new one for each response."""
+
+    def __init__(self, context: ApiContext, visibility: Visibility) -> None:
+        self._visibility = visibility
+        self._unlimited = visibility.unlimited
+        self._roles = visibility.access.roles
+        self._mirror = context.services.mirror
+        self._members = context.services.cluster.members
+        self._channels_by_rule = context.channels_by_rule
+
+    @cached_property
+    def _teams(self) -> Teams:
+        return Teams(stored.value for stored in self._mirror.roles.values())
+
+    def refusals(self, old: Job | None, new: Job) -> Sequence[Refusal]:
+        """Return why the caller's roles forbid this version of a job: for its options, its channels or its groups."""
+        access = self._visibility.access
+        if access.allows_all(Permission.EDIT_ALL):
+            return ()
+        return find_refusals(access, old, new) or self._teams.refusals(access, old, new, self._channels_by_rule)
+
+    # ---- channels
+
+    def sees_channel(self, name: str) -> bool:
+        """Whether the caller may know about a channel of this name, if there is one."""
+        return self._unlimited or any(self._teams.may_notify(role, name) for role in self._roles)
+
+    def possible_channels(self, existing: Container[str]) -> Container[str]:
+        """Return the existing channels plus all hidden names, so that no error reveals which hidden channels exist."""
+        return existing if self._unlimited else _PossibleChannels(existing, self.sees_channel)
+
+    # ---- concurrency groups
+
+    def sees_group(self, name: str) -> bool:
+        """Whether the caller may know about a group of this name, because their roles allow it or their jobs use it."""
+        may_join = self._unlimited or any(self._teams.may_join(role, name) for role in self._roles)
+        return may_join or name in self.named_groups
+
+    @cached_property
+    def named_groups(self) -> set[str]:
+        """The groups that the caller's jobs name."""
+        return {name for stored in self._visibility.jobs.values() for name in stored.value.concurrency_groups}
+
+    # ---- nodes
+
+    @cached_property
+    def members(self) -> Sequence[Member]:
+        """The servers, which all teams share, and the nodes on which the caller's roles let jobs run."""
+        if self._unlimited:
+            return self._members()
+        return [one for one in self._members() if one.is_server or any(may_run_on(role, one) for role in self._roles)]
+
+    def sees_node(self, name: str) -> bool:
+        return self._unlimited or any(member.name == name for member in self.members)
+
+    def sees_reference(self, reference: Reference) -> bool:
+        """Whether the caller may know if the secret, channel or other object that a job refers to exists."""
+        if reference.kind == "secret":
+            return self._visibility.access.allows(Permission.VIEW, reference.name)
+        return reference.kind != "channel" or self.sees_channel(reference.name)
+
+
+@dataclass(frozen=True, slots=True)
+class _PossibleChannels:
+    existing: Container[str]
+    sees: Callable[[str], bool]
+
+    def __contains__(self, name: object) -> bool:
+        return str(name) in self.existing or not self.sees(str(name))

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Response
 
 JsonObject = dict[str, Any]
 STRING: Final[JsonObject] = {"type": "string"}
@@ -65,5 +65,5 @@ class HttpHeader(NamedTuple):
 TOTAL_COUNT: Final = HttpHeader("X-Total-Count", "The total number, regardless of `_start` and `_end`.", required=True)
 NEXT_CURSOR: Final = HttpHeader("X-Next-Cursor", "The `cursor` for the next page. The last page has none.")
 ETAG: Final = HttpHeader("ETag", "The revision of the job's definition.", required=True)
-HtmlPage = Annotated[web.Response, MediaTypes({"text/html": STRING})]
+HtmlPage = Annotated[Response, MediaTypes({"text/html": STRING})]
 JobDocument = Annotated[JsonObject, named_schema("Job")]

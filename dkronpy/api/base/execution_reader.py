@@ -17,6 +17,7 @@ from dkronpy.api.base.read_barrier import ReadBarrier
 from dkronpy.api.base.responses import invalid
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import DeletedJobs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -51,24 +52,18 @@ class ExecutionReader:
         execution = await self._history.get(*key)
         if stored is not None:
             execution = stored.value if execution is None else _pick_newer(stored.value, execution)
-        if (
-            execution is not None
-            and execution.state.is_final
-            and until is not None
-            and is_deleted_until(execution, until)
-        ):
-            return None
-        return execution
+        return None if execution is None or _has_ended_for_deleted_job(execution, until) else execution
 
     async def find(self, id: str, job: str | None = None, *, jobs: frozenset[str] | None = None) -> list[Execution]:
         """Return the executions with this id or external id, newest first: of one `job`, of some `jobs`, or of all."""
-        executions: list[Execution] = []
-        key = _parse_id(id)
-        if key is not None and job is not None:
-            execution = await self.get((job, *key))
-            executions = [] if execution is None else [execution]
-        elif key is not None:
-            group, attempt, node = key
+        try:
+            group, attempt, node = parse_execution_id(id)
+        except ValueError:
+            return await self._find_external(id, ExecutionQuery(job=job, jobs=jobs))
+        if job is not None:
+            execution = await self.get((job, group, attempt, node))
+            executions: list[Execution] = [] if execution is None else [execution]
+        else:
             run, _ = await self.newest(ExecutionQuery(group=group, node=node, jobs=jobs))
             executions = [execution for execution in run if execution.attempt == attempt]
         return executions or await self._find_external(id, ExecutionQuery(job=job, jobs=jobs))
@@ -77,25 +72,15 @@ class ExecutionReader:
         in_flight = [e for e in self._find_in_flight(query) if e.reported and e.reported == id]
         await self._barrier.wait(_jobs_of(query))
         until = self.deleted_jobs.until
-        return [
-            execution
-            for execution in _merge(in_flight, await self._history.find_by_external_id(id))
-            if _matches(execution, query)
-            and not (
-                execution.job in until
-                and execution.state.is_final
-                and is_deleted_until(execution, until[execution.job])
-            )
-        ]
+        executions = _merge(in_flight, await self._history.find_by_external_id(id))
+        return [e for e in executions if _matches(e, query) and not _has_ended_for_deleted_job(e, until.get(e.job))]
 
     async def page(
         self, query: ExecutionQuery, *, limit: int, cursor: str | None = None, criteria: SearchCriteria = NO_CRITERIA
     ) -> tuple[list[Execution], str | None]:
         """Return up to `limit` executions, newest first, and the cursor of the next page (None: this is the last). With
-        criteria, a page may be shorter although more pages follow.
-
-        Raises HttpError 400 for an invalid cursor."""
-        query, criteria = self._without_deleted(query, criteria)
+        criteria, a page may be shorter although more pages follow. Raises HttpError 400 for an invalid cursor."""
+        query, criteria = self._skip_deleted(query, criteria)
         in_flight = list(self._find_in_flight(query))
         await self._barrier.wait(_jobs_of(query))
         try:
@@ -108,7 +93,7 @@ class ExecutionReader:
             else:
                 stored = await self._history.query(query, limit=limit, cursor=cursor)
         except ValueError as error:
-            raise invalid(("cursor", str(error))) from None
+            raise invalid("cursor", str(error)) from None
         if stored.cursor is not None:  # later executions belong to the next pages
             end = _cursor_sort_key(stored.cursor)
             in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
@@ -128,8 +113,7 @@ class ExecutionReader:
         return executions, False
 
     async def count(self, query: ExecutionQuery) -> int:
-        """Return how many executions match."""
-        query, criteria = self._without_deleted(query, NO_CRITERIA)
+        query, criteria = self._skip_deleted(query, NO_CRITERIA)
         in_flight = list(self._find_in_flight(query))
         await self._barrier.wait(_jobs_of(query))
         finished = [execution for execution in in_flight if execution.state.is_final][:_MAX_LOOKUPS]
@@ -150,11 +134,8 @@ class ExecutionReader:
     async def wait_for_output(self, executions: Sequence[Execution]) -> None:
         """Wait up to a second for the output of runs that have just ended. It is stored shortly after the run's end is
         known, but users expect the whole output of a run that has ended."""
-        just_ended = [
-            e
-            for e in executions
-            if e.state.is_final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
-        ]
+        in_store = (e for e in executions if e.key in self._mirror.executions.get(e.job, {}))
+        just_ended = [execution for execution in in_store if execution.state.is_final and execution.output_size]
         await self._barrier.wait(execution.job for execution in executions)
         if not just_ended:
             return
@@ -172,9 +153,7 @@ class ExecutionReader:
                     # Only the leader is notified of new output. Other servers have to poll.
                     await asyncio.wait_for(grown.wait(), _POLL_INTERVAL_SECONDS)
 
-    def _without_deleted(
-        self, query: ExecutionQuery, criteria: SearchCriteria
-    ) -> tuple[ExecutionQuery, SearchCriteria]:
+    def _skip_deleted(self, query: ExecutionQuery, criteria: SearchCriteria) -> tuple[ExecutionQuery, SearchCriteria]:
         """Return the query without the runs of deleted jobs whose names are in use again."""
         deleted_until = self.deleted_jobs.until
         if query.job is None:
@@ -204,12 +183,8 @@ def _jobs_of(query: ExecutionQuery) -> Collection[str] | None:
     return query.jobs if query.job is None else (query.job,)
 
 
-def _parse_id(id: str) -> tuple[int, int, str] | None:
-    """Return the group, attempt and node in an execution's id, or None if the id has another form."""
-    try:
-        return parse_execution_id(id)
-    except ValueError:
-        return None
+def _has_ended_for_deleted_job(execution: Execution, deleted_until: TimeNs | None) -> bool:
+    return deleted_until is not None and execution.state.is_final and is_deleted_until(execution, deleted_until)
 
 
 def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[Execution]:

@@ -8,8 +8,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from aiohttp import web
 from aiohttp.typedefs import Handler
+from aiohttp.web import Request, Response, StreamResponse
 
 from dkronpy.api.base.access import author_of, required_permission
 from dkronpy.api.base.context import ApiContext
@@ -36,13 +36,13 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
 
 
 def make_idempotent(
-    context: ApiContext, handler: Handler, replay: Callable[[web.Request, IdempotentRequest], web.Response]
+    context: ApiContext, handler: Handler, replay: Callable[[Request, IdempotentRequest], Response]
 ) -> Handler:
     """Return a handler that carries out each request with a key only once, and calls `replay` for its repetitions.
     `handler` must pass an `IdempotentRequest` to the commit that has its effect."""
     records = context.services.catalog.idempotency_records
 
-    async def handle(request: web.Request) -> web.StreamResponse:
+    async def handle(request: Request) -> StreamResponse:
         keyed = await _digest_request(request)
         if (record := await records.find(keyed.id)) is None:
             token = CURRENT_KEYED_REQUEST.set(keyed)
@@ -68,16 +68,15 @@ def result_gone(what: str) -> HttpError:
     return HttpError(410, f"the request with this {HEADER} has been carried out, but {what} no longer exists")
 
 
-async def _digest_request(request: web.Request) -> KeyedRequest:
+async def _digest_request(request: Request) -> KeyedRequest:
     """Return digests of a request, because its key, path and body may be secrets. Raises HttpError 400 and 413."""
     key = request.headers[HEADER]
     if len(key) > 2 and key[0] == key[-1] == '"':
         key = key[1:-1]
     if not _KEY_PATTERN.fullmatch(key):
-        raise invalid((HEADER, "must be 1 to 255 printable ASCII characters, such as a UUID"))
-    sender = (
-        f"link {request.path}" if required_permission(request) is Permission.NOTHING else f"caller {author_of(request)}"
-    )
+        raise invalid(HEADER, "must be 1 to 255 printable ASCII characters, such as a UUID")
+    is_link = required_permission(request) is Permission.NOTHING
+    sender = f"link {request.path}" if is_link else f"caller {author_of(request)}"
     content = _encode(f"{request.method} {request.raw_path}\n") + await read_body(request)
     return KeyedRequest((_digest(sender), _digest(key)), hmac.new(key.encode(), content, "sha256").hexdigest()[:32])
 

@@ -27,7 +27,6 @@ _MAX_CACHED_LISTS: Final = 16
 _ITEMS_PER_TURN: Final = 500
 _Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
-"""A time that never comes."""
 
 
 class ExtraFields(NamedTuple):
@@ -86,8 +85,7 @@ class JobJsonCache:
             cached.body = None
 
     def body(self, stored: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
-        """Return the JSON of this revision of a job together with its current state. It leaves out the names of
-        other jobs that are `hidden`."""
+        """Return the JSON of this revision of a job with its current state, without the names of the `hidden` jobs."""
         now = self._now()
         if now >= self._extras_until:
             self._renew_extras()
@@ -103,7 +101,7 @@ class JobJsonCache:
 
     def _encode(self, cached: _CachedJob, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
         runs = list(unfinished_executions(self._mirror, job.name))
-        shape = describe_job(
+        document = describe_job(
             job,
             state,
             children=self._mirror.dependents.get(job.name, set()) - hidden,
@@ -113,11 +111,10 @@ class JobJsonCache:
             blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
         )
         for extra in self._extras:
-            shape.update(extra.compute(job.name, state))
-        return encode(shape)
+            document.update(extra.compute(job.name, state))
+        return encode(document)
 
     def next_fire(self, stored: Versioned[Job]) -> TimeNs | None:
-        """Return the time of the job's next fire, or None if it has none."""
         cached = self._cached_jobs.get(stored.value.name)
         if cached is None or cached.revision != stored.revision:
             cached = self._cache_job(stored)
@@ -148,13 +145,11 @@ class JobJsonCache:
 
     async def array(self, jobs: Iterable[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
         """Return a JSON array of the jobs. With a `visibility`, it only names other jobs that are visible."""
-
-        def body(stored: Versioned[Job]) -> bytes:
-            return self.body(
-                stored, frozenset() if visibility is None else visibility.hidden_relatives(stored.value.name)
-            )
-
-        return b"[" + b",".join([body(stored) async for stored in cooperatively(jobs)]) + b"]"
+        bodies: list[bytes] = []
+        async for stored in cooperatively(jobs):
+            hidden = frozenset[str]() if visibility is None else visibility.hidden_relatives(stored.value.name)
+            bodies.append(self.body(stored, hidden))
+        return b"[" + b",".join(bodies) + b"]"
 
     async def all(self, visibility: Visibility) -> bytes:
         """Return a JSON array of all jobs that are visible, sorted by name."""
@@ -189,10 +184,8 @@ class JobJsonCache:
     def _update_next_fire(self, cached: _CachedJob, job: Job, state: JobState, now: TimeNs) -> None:
         """Compute the next fire if the known one has passed."""
         if now >= cached.until:
-            early = early_fires(state)
-            cached.next = (
-                None if cached.schedule is None else self.exclusions.next_fire(job, cached.schedule, now, early)
-            )
+            if cached.schedule is not None:
+                cached.next = self.exclusions.next_fire(job, cached.schedule, now, early_fires(state))
             cached.until = NEVER if cached.next is None else cached.next
 
     def _on_change(self, changes: Sequence[RecordChange]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any, Final, TypeVar
 
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import NULLABLE_STRING, STRING, Doc, JsonObject
@@ -38,11 +38,11 @@ class InPath:
     """Annotates an argument that gets the next placeholder of the path. The default `schema` allows any text."""
 
     schema: JsonObject | None = None
-    load: Callable[[ApiContext, web.Request, str], object] | None = None
+    load: Callable[[ApiContext, Request, str], object] | None = None
     """Turns the text into the argument, or raises HttpError."""
 
 
-def _validate_name(_context: ApiContext, _request: web.Request, name: str) -> str:
+def _validate_name(_context: ApiContext, _request: Request, name: str) -> str:
     return parse_field("name", check_name, name)
 
 
@@ -63,7 +63,7 @@ class InBody:
     the result of `read` is validated. With a `schema` (a struct or an OpenAPI schema), the handler gets that result."""
 
     schema: type | JsonObject | None = None
-    read: Callable[[web.Request], Awaitable[Any]] = read_json_object
+    read: Callable[[Request], Awaitable[Any]] = read_json_object
     required: bool = False
     strict: bool = False
     """Whether unknown fields are errors."""
@@ -89,5 +89,5 @@ def parse_note(value: object) -> str:
 
 def validate_count(field: str, value: object, most: int) -> int:
     if type(value) is not int or not 1 <= value <= most:
-        raise invalid((field, f"must be a whole number from 1 to {most}"))
+        raise invalid(field, f"must be a whole number from 1 to {most}")
     return value

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Any, Final, NamedTuple
 
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.describe import STRING, Doc, JsonObject, array_of, enum_of, schema_ref
 from dkronpy.core.values.times import parse_rfc3339
@@ -20,6 +20,7 @@ from dkronpy.core.values.units import TimeNs
 MAX_JOBS_IN_QUERY: Final = 200
 _BOOLEANS: Final = {"true": True, "1": True, "false": False, "0": False}
 _BOOLEAN_SCHEMA: Final = {"type": "boolean"}
+_Getter = Callable[[Request, str], object]
 
 
 class Alias(NamedTuple):
@@ -28,23 +29,23 @@ class Alias(NamedTuple):
     name: str
 
 
-def _get_nonempty(request: web.Request, name: str) -> str | None:
+def _get_nonempty(request: Request, name: str) -> str | None:
     return request.query.get(name) or None
 
 
-def _get_flag(request: web.Request, name: str) -> bool:
+def _get_flag(request: Request, name: str) -> bool:
     """Return true for `?name`, `?name=` and `?name=true`, but not for `?name=false`."""
     return request.query.get(name, "false").lower() not in ("false", "0")
 
 
-def _get_entries(request: web.Request, name: str) -> list[tuple[str, str]]:
+def _get_entries(request: Request, name: str) -> list[tuple[str, str]]:
     """Return the keys and values of parameters such as `tags[role]=web`."""
     prefix = f"{name}["
     entries = [(key.removeprefix(prefix), value) for key, value in request.query.items() if key.startswith(prefix)]
     return [(key[:-1], value) for key, value in entries if key[1:].endswith("]")]
 
 
-def get_repeated(request: web.Request, name: str) -> list[str] | None:
+def get_repeated(request: Request, name: str) -> list[str] | None:
     """Return the different values of a parameter that may be given several times."""
     return list(dict.fromkeys(request.query.getall(name, ()))) or None
 
@@ -56,7 +57,7 @@ class InQuery:
     schema: JsonObject
     parse: Callable[[Any], object] | None = None
     """Converts the result of `get`. A ValueError becomes a 400 that names the parameter."""
-    get: Callable[[web.Request, str], object] = _get_nonempty
+    get: _Getter = _get_nonempty
     """Returns the raw value, or None if the parameter counts as missing."""
     missing: object = None
     """The value of a missing parameter, unless the argument has a default."""
@@ -100,9 +101,7 @@ def matching_text(pattern: str, error: str, schema: JsonObject | None = None) ->
     return InQuery(schema or {**STRING, "pattern": f"^{pattern}$"}, parse, missing="")
 
 
-def comma_separated(
-    item: JsonObject, parse_item: Callable[[str], object], get: Callable[[web.Request, str], object] = _get_nonempty
-) -> InQuery:
+def comma_separated(item: JsonObject, parse_item: Callable[[str], object], get: _Getter = _get_nonempty) -> InQuery:
     def parse(text: str) -> frozenset[object]:
         return frozenset(parse_item(part) for part in text.split(",") if part)
 
@@ -131,9 +130,8 @@ QueryText = Annotated[str, InQuery(STRING, missing="")]
 OptionalText = Annotated[str | None, InQuery(STRING, get=lambda request, name: request.query.get(name))]
 """A text for which an empty value differs from a missing parameter."""
 QueryTexts = Annotated[Sequence[str], InQuery(array_of(STRING), get=get_repeated, missing=())]
-JobNames = Annotated[
-    Sequence[str], InQuery(array_of(STRING, maxItems=MAX_JOBS_IN_QUERY), _limit_jobs, get_repeated, ())
-]
+_JOB_NAMES: Final = InQuery(array_of(STRING, maxItems=MAX_JOBS_IN_QUERY), _limit_jobs, get_repeated, missing=())
+JobNames = Annotated[Sequence[str], _JOB_NAMES, Alias("job")]
 QueryTime = Annotated[TimeNs | None, InQuery({**STRING, "format": "date-time"}, _parse_time)]
 SortOrder = Annotated[str, InQuery(enum_of("ASC", "DESC"), _parse_order), Alias("_order")]
 _ENTRIES_STYLE: Final = {"style": "deepObject", "explode": True}

@@ -1,4 +1,4 @@
-"""Reads the JSON bodies and the precondition headers of requests."""
+"""Inspects requests: their JSON bodies, their precondition headers, and the kinds of requests that need no token."""
 
 from __future__ import annotations
 
@@ -30,9 +30,7 @@ def first_segment(path: str) -> str:
 
 
 async def read_json_object(request: web.Request) -> dict[str, Any]:
-    """Return the decoded body, which must be a JSON object or empty. Ignores the Content-Type.
-
-    Raises HttpError 400 or 413."""
+    """Return the body, which must be a JSON object or empty, whatever its Content-Type. Raises HttpError 400 or 413."""
     raw = await read_body(request)
     if not raw.strip():
         return {}
@@ -40,9 +38,8 @@ async def read_json_object(request: web.Request) -> dict[str, Any]:
 
 
 def as_object(body: object) -> dict[str, Any]:
-    """Return a decoded body if it is a JSON object. Raises HttpError 400."""
     if not isinstance(body, dict):
-        raise invalid(("", "the body must be a JSON object"))
+        raise invalid("", "the body must be a JSON object")
     return body
 
 
@@ -57,9 +54,7 @@ async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes
 
 
 def decode(raw: bytes) -> Any:
-    """Decode JSON. Numbers keep their text. Raises HttpError 400 that says where the JSON is invalid.
-
-    The body may be a file that begins with a byte-order mark, also in UTF-16."""
+    """Decode JSON, also with a byte-order mark or in UTF-16. Numbers keep their text. Raises HttpError 400."""
     try:
         return _DECODER.decode(raw)
     except RecursionError:
@@ -113,9 +108,7 @@ def matches_etag(header: str, tag: str) -> bool:
 
 def expected_revision(request: web.Request, stored: int) -> int | None:
     """Return the revision that If-Match or If-None-Match requires: 0 if the job must not exist, None if neither is
-    given.
-
-    `stored` is the job's current revision, or 0 if it does not exist. Raises HttpError 412."""
+    given. `stored` is the job's current revision, or 0 if it does not exist. Raises HttpError 412."""
     if_match = request.headers.get("If-Match")
     if if_match is not None:
         if stored and matches_etag(if_match, etag(stored)):
@@ -135,3 +128,43 @@ def is_conditional(request: web.Request) -> bool:
 def etag(revision: int) -> str:
     """Return the entity tag for a revision of a job's definition."""
     return f'"{revision}"'
+
+
+# ---- Requests that need no token: for the dashboard's files, and pings (reports of external runs).
+
+PING_PATH: Final = "/v1/ping/{key}"
+PING_SIGNAL_PATH: Final = f"{PING_PATH}/{{signal}}"
+REVALIDATE: Final = "no-cache"
+
+
+def is_dashboard(request: web.Request) -> bool:
+    """Whether a request is for the dashboard's own files, which contain nothing secret."""
+    path = request.path
+    if path == "/":
+        return accepts_html(request)
+    return path in ("/ui", "/dashboard") or path.startswith(("/ui/", "/dashboard/"))
+
+
+def accepts_html(request: web.Request) -> bool:
+    """Whether the client accepts HTML, or sends no Accept header. Programs send `*/*` or ask for JSON."""
+    return request.method in ("GET", "HEAD") and "text/html" in (request.headers.get("Accept") or "text/html")
+
+
+def redirect_to_dashboard(request: web.Request) -> web.Response:
+    """Redirect to the dashboard, by a relative path because a proxy may serve this node under a prefix. What follows
+    `/dashboard/` in the addresses of Dkron 1 to 3 names the view."""
+    path = request.rel_url.raw_path
+    view = path.partition("/dashboard/")[2]
+    location = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
+    return web.Response(status=302, headers={"Location": location, "Cache-Control": REVALIDATE, "Vary": "Accept"})
+
+
+def is_ping(request: web.Request) -> bool:
+    """Whether the request is a ping. It needs no token, and its path is a secret."""
+    return route_pattern(request) in (PING_PATH, PING_SIGNAL_PATH)
+
+
+def route_pattern(request: web.Request) -> str:
+    """Return the path of the request's route, with placeholders instead of their values."""
+    resource = request.match_info.route.resource
+    return "" if resource is None else resource.canonical

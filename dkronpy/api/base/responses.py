@@ -7,24 +7,13 @@ from http import HTTPStatus
 from typing import Annotated, Any, Final, Generic, TypeVar
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.describe import TOTAL_COUNT, MediaTypes, schema_ref
 from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.writers.external_runs import PingNotFoundError
 from dkronpy.storage.catalog.writers.requests import LinkExpiredError, LinkNotFoundError
-from dkronpy.storage.catalog.writing import (
-    CannotStartError,
-    EditConflictError,
-    HasDependentsError,
-    JobError,
-    JobNotFoundError,
-    NotBrokenError,
-    NotExternalError,
-    OwnedByDirectoryError,
-    RecordExistsError,
-    WrongSchedulerError,
-)
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
 from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownError, StoreError, StoreFullError
 
@@ -33,25 +22,26 @@ from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownEr
 encode: Final = msgspec.json.Encoder().encode
 _JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
 _Value = TypeVar("_Value")
+_Headers = Mapping[str, str] | None
 
 
-class JsonResponse(web.Response, Generic[_Value]):
+class JsonResponse(Response, Generic[_Value]):
     """A response whose body is the JSON of a `_Value`."""
 
 
 CountedList = Annotated[JsonResponse[list[_Value]], TOTAL_COUNT]
 
 
-def respond(
-    request: web.Request, body: _Value, *, status: int = 200, headers: Mapping[str, str] | None = None
-) -> JsonResponse[_Value]:
+def respond(request: Request, body: _Value, status: int = 200, headers: _Headers = None) -> JsonResponse[_Value]:
     """Return a response with `body` as JSON. `body` is a struct or a JSON value."""
     return respond_bytes(request, encode(body), status=status, headers=headers)
 
 
-def respond_bytes(
-    request: web.Request, body: bytes, *, status: int = 200, headers: Mapping[str, str] | None = None
-) -> JsonResponse[Any]:
+def respond_counted(request: Request, items: list[_Value]) -> JsonResponse[list[_Value]]:
+    return respond_bytes(request, encode(items), headers={"X-Total-Count": str(len(items))})
+
+
+def respond_bytes(request: Request, body: bytes, status: int = 200, headers: _Headers = None) -> JsonResponse[Any]:
     """Return a response with `body`, which is already encoded as JSON."""
     if "?" in request.raw_path and "pretty" in request.query:
         body = msgspec.json.format(body, indent=4)
@@ -62,7 +52,7 @@ def respond_bytes(
 # ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.
 
 PROBLEM_JSON: Final = "application/problem+json"
-ProblemResponse = Annotated[web.Response, MediaTypes({PROBLEM_JSON: schema_ref("Problem")})]
+ProblemResponse = Annotated[Response, MediaTypes({PROBLEM_JSON: schema_ref("Problem")})]
 
 
 class FieldErrorSchema(msgspec.Struct, frozen=True):
@@ -87,11 +77,7 @@ class HttpError(Exception):
     """Raised to respond with an error. `errors` holds (field, message) pairs."""
 
     def __init__(
-        self,
-        status: int,
-        detail: str,
-        errors: Sequence[tuple[str, str]] = (),
-        headers: Mapping[str, str] | None = None,
+        self, status: int, detail: str, errors: Sequence[tuple[str, str]] = (), headers: _Headers = None
     ) -> None:
         super().__init__(detail)
         self.status = status
@@ -99,11 +85,9 @@ class HttpError(Exception):
         self.errors = [FieldErrorSchema(_sanitize(field), _sanitize(message)) for field, message in errors]
         self.headers = headers
 
-    def response(self) -> web.Response:
+    def response(self) -> Response:
         document = ProblemSchema(HTTPStatus(self.status).phrase, self.status, _sanitize(self.detail), self.errors)
-        return web.Response(
-            body=msgspec.json.encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON
-        )
+        return Response(body=encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON)
 
 
 def _sanitize(text: str) -> str:
@@ -111,9 +95,9 @@ def _sanitize(text: str) -> str:
     return text.encode("utf-8", "replace").decode()
 
 
-def invalid(*errors: tuple[str, str]) -> HttpError:
-    """Return a 400 for invalid values, given as (field, message) pairs."""
-    return HttpError(400, str(SpecError(list(errors))), errors)
+def invalid(field: str, message: str) -> HttpError:
+    """Return a 400 for an invalid value. For several values, raise SpecError."""
+    return to_problem(SpecError([(field, message)]))
 
 
 def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _Value:
@@ -121,7 +105,7 @@ def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _V
     try:
         return parse(value)
     except ValueError as error:
-        raise invalid((field, str(error))) from None
+        raise invalid(field, str(error)) from None
 
 
 def no_job(name: str) -> HttpError:
@@ -141,7 +125,7 @@ def retry_later(detail: str, status: int = 503) -> HttpError:
     return HttpError(status, detail, headers={"Retry-After": "1"})
 
 
-EXPECTED_ERRORS: Final = (HttpError, SpecError, JobError, StoreError, HistoryError)
+EXPECTED_ERRORS: Final = (HttpError, SpecError, writing.JobError, StoreError, HistoryError)
 """The exceptions that handlers raise on purpose. `to_problem` turns them into responses."""
 
 
@@ -152,23 +136,23 @@ def to_problem(error: Exception) -> HttpError:
             return error
         case SpecError():
             return HttpError(400, str(error), error.errors)
-        case JobNotFoundError() | PingNotFoundError() | LinkNotFoundError():
+        case writing.JobNotFoundError() | PingNotFoundError() | LinkNotFoundError():
             return HttpError(404, str(error))
         case LinkExpiredError():
             return HttpError(410, str(error))
         case (
-            HasDependentsError()
-            | RecordExistsError()
-            | OwnedByDirectoryError()
-            | NotExternalError()
-            | CannotStartError()
-            | WrongSchedulerError()
-            | NotBrokenError()
+            writing.HasDependentsError()
+            | writing.RecordExistsError()
+            | writing.OwnedByDirectoryError()
+            | writing.NotExternalError()
+            | writing.CannotStartError()
+            | writing.WrongSchedulerError()
+            | writing.NotBrokenError()
         ):
             return HttpError(409, str(error), [(error.field, str(error))])
-        case EditConflictError():
+        case writing.EditConflictError():
             return HttpError(412, str(error))
-        case JobError():
+        case writing.JobError():
             return HttpError(400, str(error), [(error.field, str(error))])
         case StoreFullError():
             return HttpError(507, f"the store is full and nothing was written: {error}")
@@ -179,10 +163,8 @@ def to_problem(error: Exception) -> HttpError:
         case CommitTooLargeError():
             return HttpError(413, f"the job is too large to store: {error}")
         case OutcomeUnknownError():
-            return HttpError(
-                503,
-                f"the store did not answer, so the change may have been written: read before you retry ({error})",
-            )
+            detail = f"the store did not answer, so the change may have been written: read before you retry ({error})"
+            return HttpError(503, detail)
         case StoreError():
             return retry_later(f"the store is unavailable and nothing was written: try again ({error})")
         case HistoryError():

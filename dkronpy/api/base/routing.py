@@ -11,7 +11,7 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from typing import Any, ClassVar, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
 
 from aiohttp import web
@@ -74,6 +74,10 @@ class HandlerArgument(NamedTuple):
     deferred: bool
 
     @property
+    def is_async(self) -> bool:
+        return isinstance(self.source, InBody) and not self.deferred
+
+    @property
     def fallback(self) -> object:
         """The value of a query parameter that the request lacks."""
         assert isinstance(self.source, InQuery)
@@ -101,8 +105,7 @@ def inspect_arguments(target: Callable[..., object], path: str = "") -> Iterator
 
 
 def _read_query(key: str, source: InQuery, default: object, request: web.Request) -> object:
-    # Most requests have no query, and aiohttp would build an empty one.
-    if "?" not in request.raw_path or (value := source.get(request, key)) is None:
+    if (value := source.get(request, key)) is None:
         return default
     return value if source.parse is None else parse_field(key, source.parse, value)
 
@@ -143,20 +146,18 @@ class Resource:
     def _bind(self, handler: Callable[..., Awaitable[object]], path: str, status: int) -> Handler:
         """Return an aiohttp handler that reads the arguments, calls `handler` and encodes its result."""
 
-        @cache  # The first request inspects the signature, so that a server's start doesn't pay for all routes.
-        def readers() -> list[tuple[str, _Reader, bool]]:
-            return [
-                (each.name, self._make_reader(each), isinstance(each.source, InBody) and not each.deferred)
-                for each in inspect_arguments(handler, path)
-            ]
+        readers: list[tuple[str, _Reader, bool]] | None = None
 
         async def serve(request: web.Request) -> web.StreamResponse:
+            nonlocal readers
+            if readers is None:  # The first request inspects the signature, so that a server starts faster.
+                readers = [(one.name, self._make_reader(one), one.is_async) for one in inspect_arguments(handler, path)]
             arguments: dict[str, object] = {}
-            for name, read, is_async in readers():
+            for name, read, is_async in readers:
                 arguments[name] = await read(request) if is_async else read(request)
-            result = await handler(self, request, **arguments)
+            result: Any = await handler(self, request, **arguments)
             if web.StreamResponse in type(result).__mro__:  # `isinstance` is slow with this abstract base class.
-                return cast("web.StreamResponse", result)
+                return result
             return web.Response(status=204) if result is None else respond(request, result, status=status)
 
         return serve
@@ -173,7 +174,11 @@ class Resource:
                     return lambda request: request.match_info[key]
                 return lambda request: load(self._context, request, request.match_info[key])
             case InQuery():
-                return partial(_read_query, key, source, argument.fallback)
+                default = argument.fallback
+                # Most requests have no query, and aiohttp would build an empty one.
+                return lambda request: (
+                    _read_query(key, source, default, request) if "?" in request.raw_path else default
+                )
             case InBody():
                 return partial(_read_document, argument.value_type, source) if source.schema is None else source.read
             case None:

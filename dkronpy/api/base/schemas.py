@@ -40,26 +40,14 @@ def one_of(*values: str, title: str | None = None) -> msgspec.Meta:
 Timestamp = Annotated[str, msgspec.Meta(extra_json_schema={"format": "date-time"})]
 Int64 = Annotated[int, msgspec.Meta(extra_json_schema={"format": "int64"})]
 RawObject = Annotated[msgspec.Raw, msgspec.Meta(extra_json_schema={"type": "object"})]
-RunId = Annotated[
-    str,
-    msgspec.Meta(
-        title="RunId",
-        pattern="^[0-9]{1,19}$",
-        description="Identifies a run of a job. It is the run's `group` as text.",
-    ),
-]
-ExecutionState = Annotated[State, msgspec.Meta(title="State")]
-CheckResult = Annotated[
-    CheckStatus,
-    msgspec.Meta(
-        title="Check",
-        description="The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run.",
-    ),
-]
+_RUN_ID_TEXT: Final = "Identifies a run of a job. It is the run's `group` as text."
+RunId = Annotated[str, msgspec.Meta(title="RunId", pattern="^[0-9]{1,19}$", description=_RUN_ID_TEXT)]
+StateName = Annotated[State, msgspec.Meta(title="State")]
+_CHECK_TEXT: Final = "The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run."
+CheckResult = Annotated[CheckStatus, msgspec.Meta(title="Check", description=_CHECK_TEXT)]
 StatusText = Annotated[str, one_of(*(status.name.lower() for status in MemberStatus))]
-JobProblem = Annotated[
-    OutageKind, one_of(*(each for each in OutageKind if each not in (OutageKind.FAULT, OutageKind.TEST)))
-]
+_NOT_JOB_PROBLEMS: Final = (OutageKind.FAULT, OutageKind.TEST)
+JobProblem = Annotated[OutageKind, one_of(*(kind for kind in OutageKind if kind not in _NOT_JOB_PROBLEMS))]
 Availability = Literal["ok", "unavailable"]
 
 
@@ -86,11 +74,9 @@ _LAST_FIELDS: Final = (
     "source", "removed_from", "created_at", "updated_at", "running", "waiting", "missed_count", "last_missed",
     "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage",
 )  # fmt: skip
-JOB_FIELDS: Final = tuple(
-    dict.fromkeys((*_FIRST_FIELDS, *(field.name for field in writable_fields(Job)), *_LAST_FIELDS))
-)
+_JOB_KEY_ORDER: Final = dict.fromkeys((*_FIRST_FIELDS, *(field.name for field in writable_fields(Job)), *_LAST_FIELDS))
+JOB_FIELDS: Final = tuple(_JOB_KEY_ORDER)
 """The fields of a job in the API, in order. New fields of `Job` come after the older ones."""
-_JOB_KEY_ORDER: Final = dict.fromkeys(JOB_FIELDS)
 
 
 class JobOutageSchema(msgspec.Struct, frozen=True, gc=False):
@@ -150,9 +136,8 @@ def describe_job(
     """Return a job with its state as a JSON object. `JobStateSchema` explains the arguments."""
     outage = None
     if state.outage is not None and not state.outage.ended:
-        outage = JobOutageSchema(
-            state.outage.problem, format_rfc3339(state.outage.since), state.outage.blocked_by != ""
-        )
+        since = format_rfc3339(state.outage.since)
+        outage = JobOutageSchema(state.outage.problem, since, blocked=state.outage.blocked_by != "")
     current: JobStateSchema = {
         "id": job.name,
         "success_count": state.success_count,
@@ -239,7 +224,7 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     run_id: RunId
     attempt: int
     output_truncated: bool | UnsetType
-    state: ExecutionState
+    state: StateName
     fire_time: Timestamp | None
     """When it should have started."""
     decided_at: Timestamp | None
@@ -311,8 +296,7 @@ ExecutionRecord = Annotated[ExecutionSchema, msgspec.Meta(title="ExecutionRecord
 def describe_execution(
     execution: Execution, output: StoredOutput | None, *, with_output: bool = True
 ) -> ExecutionSchema:
-    """Return an execution for a response. `output` is the part of the output to include, or None if nothing is
-    stored."""
+    """Return an execution for a response, with this part of its `output`, which is None if nothing is stored."""
     origin = execution.origin or _NO_ORIGIN
     obstacle = execution.obstacle
     earlier = obstacle and (obstacle.in_flight or obstacle.ahead)
@@ -365,9 +349,9 @@ def describe_execution(
     )
 
 
-def without_output(shape: ExecutionSchema) -> ExecutionSchema:
+def without_output(execution: ExecutionSchema) -> ExecutionSchema:
     """Remove the output's digest and the return data, for a caller who may not see the execution's output."""
-    return msgspec.structs.replace(shape, output_sha256="", return_data=None)
+    return msgspec.structs.replace(execution, output_sha256="", return_data=None)
 
 
 def decode_output(output: StoredOutput) -> str:
@@ -387,8 +371,7 @@ def decode_output(output: StoredOutput) -> str:
 
 class NotifiedState(StrEnum):
     """Whether a receiver was notified of a job's failure. `knew`: by an earlier message. `waiting`: the message is not
-    due yet, or is held back. `not_told`: a rule or the job's definition prevents it. `unknown`: the records don't
-    say."""
+    due yet, or is held back. `not_told`: a rule or the job's definition prevents it. `unknown`: no record says."""
 
     TOLD = "told"
     KNEW = "knew"
@@ -520,6 +503,5 @@ class PauseSchema(msgspec.Struct, frozen=True):
 def describe_pause(pause: Pause | None, *, standby: bool = False) -> PauseSchema:
     if pause is None or not pause.is_active:
         return PauseSchema(paused=False)
-    return PauseSchema(
-        paused=True, since=format_rfc3339(pause.since), reason=pause.reason, by=pause.by, standby=standby or UNSET
-    )
+    since = format_rfc3339(pause.since)
+    return PauseSchema(paused=True, since=since, reason=pause.reason, by=pause.by, standby=standby or UNSET)

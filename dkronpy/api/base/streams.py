@@ -6,9 +6,10 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
 from typing import Final
 
-from aiohttp import web
+from aiohttp.web import Request, StreamResponse
 
 from dkronpy.api.base.responses import HttpError
 
@@ -32,9 +33,7 @@ class SseStream:
     """The response to one client. `put` queues events, and `run` writes them. A client that falls too far behind is
     disconnected. The stream also ends when `admits` no longer returns true for the request."""
 
-    def __init__(
-        self, request: web.Request, response: web.StreamResponse, admits: Callable[[web.Request], bool]
-    ) -> None:
+    def __init__(self, request: Request, response: StreamResponse, admits: Callable[[Request], bool]) -> None:
         self._request = request
         self._response = response
         self._admits = admits
@@ -97,34 +96,29 @@ class SseStream:
         return self._admits(self._request)
 
 
+@dataclass(eq=False)
 class SseStreams:
-    """All open streams of a node. `admits` says whether the sender of a request may still read its stream, and
-    `add_headers` adds the headers that every response has."""
+    """All open streams of a node."""
 
-    def __init__(
-        self, admits: Callable[[web.Request], bool], add_headers: Callable[[web.Request, web.StreamResponse], None]
-    ) -> None:
-        self._admits = admits
-        self._add_headers = add_headers
-        self._open: set[SseStream] = set()
+    _admits: Callable[[Request], bool]
+    """Returns whether the sender of a request may still read its stream."""
+    _add_headers: Callable[[Request, StreamResponse], None]
+    _open: set[SseStream] = field(default_factory=set)
 
-    async def begin(self, request: web.Request, response: web.StreamResponse) -> None:
+    async def begin(self, request: Request, response: StreamResponse) -> None:
         """Begin any response that is sent in parts."""
         self._add_headers(request, response)
         await response.prepare(request)
 
     def close(self) -> None:
-        """End every stream."""
         for stream in self._open:
             stream.end()
 
-    async def serve(self, request: web.Request, writer: Callable[[SseStream], Awaitable[None]]) -> web.StreamResponse:
-        """Stream the events that `writer` writes, until it returns or the client disconnects.
-
-        Raises HttpError 503 if too many streams are open."""
+    async def serve(self, request: Request, writer: Callable[[SseStream], Awaitable[None]]) -> StreamResponse:
+        """Stream events until `writer` returns or the client disconnects. Raises HttpError 503 for too many streams."""
         if len(self._open) >= MAX_STREAMS:
             raise HttpError(503, f"{MAX_STREAMS} event streams are already open: close some of them")
-        response = web.StreamResponse(headers=_HEADERS)
+        response = StreamResponse(headers=_HEADERS)
         stream = SseStream(request, response, self._admits)
         self._open.add(stream)
         try:

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.routing import ContextResource, route
@@ -46,13 +46,11 @@ class DebugVariablesSchema(msgspec.Struct, frozen=True):
 
 class ExpvarRoutes(ContextResource, tag="cluster"):
     @route("GET /debug/vars", Permission.VIEW_ALL)
-    async def debug_variables(self, request: web.Request) -> DebugVariablesSchema:
+    async def debug_variables(self, request: Request) -> DebugVariablesSchema:
         """The variables that Dkron publishes by Go's expvar, for monitors that read them."""
         leads = self._cluster.is_leader()
         jobs = self._context.jobs(request) if leads else []
-        entries = {
-            stored.value.name: line async for stored in cooperatively(jobs) if (line := _format_entry(stored.value))
-        }
+        entries = {job.value.name: line async for job in cooperatively(jobs) if (line := _format_entry(job.value))}
         node = self._settings().node_name
         return DebugVariablesSchema([sys.argv[0], "agent"], entries, _measure_memory(), node, int(leads))
 

@@ -1,7 +1,8 @@
-"""Composes the command line of a new node from the settings of a server."""
+"""GET /v1/join-command: composes the command line of a new node from the settings of a server."""
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import re
 import secrets
@@ -12,11 +13,19 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+from aiohttp.web import Request
 
+from dkronpy.api.base.access import author_of
+from dkronpy.api.base.context import ApiCluster
+from dkronpy.api.base.query import QueryBoolean
+from dkronpy.api.base.responses import HttpError, JsonResponse, respond, retry_later
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.cluster.config import Backend, HostPort, Settings
 from dkronpy.cluster.config.keys import SettingKey, ValueKind
 from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, RPC_PORT, SETTING_KEYS, etcd_port_for
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
+from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE
 from dkronpy.core.values.units import format_duration, format_size
@@ -48,27 +57,55 @@ class NoFreePortsError(Exception):
     """This machine has no free ports for another node."""
 
 
+def nodes_of(cluster: ApiCluster) -> list[Member]:
+    """Return the members that run jobs. Other programs can join the gossip, too, but they lack the tag."""
+    return [member for member in cluster.members() if "dkron_server" in member.tags]
+
+
+class JoiningRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/join-command", Permission.ADMIN, errors=[409, 503])
+    async def join_command(self, request: Request, agent: QueryBoolean) -> JsonResponse[JoinCommandSchema]:
+        """The command line that starts another node. It has the cluster's key, so the request is audited.
+
+        agent: For a node that only runs jobs, instead of a server.
+        200: The command line, and what else the node needs."""
+        key = await self._find_primary_key()
+        nodes = nodes_of(self._cluster)
+        try:
+            command = await asyncio.to_thread(build_join_command, self._settings(), nodes, key, agent=bool(agent))
+        except NoFreePortsError as error:
+            raise HttpError(409, str(error)) from None
+        self._auditor.record(author_of(request), AuditAction.READ, ObjectKind.KEYRING, detail="for a new node")
+        return respond(request, command, headers={"Cache-Control": "no-store"})
+
+    async def _find_primary_key(self) -> str:
+        """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""
+        keyring = self._cluster.keyring()
+        if keyring is None:
+            return ""
+        in_use = [*(await keyring.list_keys()).primary]
+        if not in_use:
+            raise retry_later("no node has reported its key: try again")
+        if len(in_use) > 1:
+            raise HttpError(409, "the nodes encrypt with different keys: finish the change with dkron keyring use")
+        return in_use[0]
+
+
 # ---- A new server gets every setting that differs from its default, except the computed and the per-node settings.
 
-_COMPUTED_SETTINGS: Final = frozenset(
-    [
-        *("server", "encrypt", "data-dir", "bind-addr", "advertise-addr", "advertise-rpc-port"),
-        *("join", "retry-join", "bootstrap-expect"),
-    ]
-)
+_COMPUTED_SETTINGS: Final = {
+    *("server", "encrypt", "data-dir", "bind-addr", "advertise-addr", "advertise-rpc-port"),
+    *("join", "retry-join", "bootstrap-expect"),
+}
 """Settings that are worked out for each command line."""
-_PER_NODE_SETTINGS: Final = frozenset(
-    [
-        *("node-name", "tags", "region", "datacenter", "http-addr", "rpc-port", "etcd", "etcd-port"),
-        *("job-dir", "job-dir-remove", "trigger-dir", "log-level", "log-format"),
-    ]
-)
-_AGENT_SETTINGS: Final = frozenset(
-    [
-        *("profile", "allow-unencrypted", "allow-su", "allow-executors", "allow-commands"),
-        *("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional"),
-    ]
-)
+_PER_NODE_SETTINGS: Final = {
+    *("node-name", "tags", "region", "datacenter", "http-addr", "rpc-port", "etcd", "etcd-port"),
+    *("job-dir", "job-dir-remove", "trigger-dir", "log-level", "log-format"),
+}
+_AGENT_SETTINGS: Final = {
+    *("profile", "allow-unencrypted", "allow-su", "allow-executors", "allow-commands"),
+    *("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional"),
+}
 """The only settings that a node gets if it is not a server."""
 _CERTIFICATE_SETTINGS: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
 """Files of which each node has its own."""
@@ -104,9 +141,8 @@ def build_join_command(settings: Settings, nodes: Sequence[Member], key: str, *,
     if tags := shlex.join(_SettingFlags(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
     command = CommandLineSchema({SETTING_KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
-    return JoinCommandSchema(
-        command, same_machine, notes, _restart_command(settings, key) if same_machine else msgspec.UNSET
-    )
+    restart = _restart_command(settings, key) if same_machine else msgspec.UNSET
+    return JoinCommandSchema(command, same_machine, notes, restart)
 
 
 class _SettingFlags:
@@ -191,9 +227,9 @@ def _remote_node_flags(settings: Settings, *, agent: bool) -> list[str]:
     arguments = ["--bind-addr", str(_any_address(settings.advertise_addr.host, settings.bind_port or GOSSIP_PORT))]
     if settings.rpc_port not in (0, RPC_PORT):
         arguments += ["--rpc-port", str(settings.rpc_port)]
-    http = (
-        settings.http_addr if settings.http_addr.is_loopback else _any_address(settings.http_host, settings.http_port)
-    )
+    http = settings.http_addr
+    if not http.is_loopback:
+        http = _any_address(settings.http_host, settings.http_port)
     if not agent and http != HostPort("127.0.0.1", HTTP_PORT):
         arguments += ["--http-addr", str(http)]
     return arguments
@@ -218,8 +254,7 @@ def _remote_node_notes(settings: Settings, *, agent: bool) -> Iterator[str]:
 
 
 def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list[str]:
-    """Return the flags for a name, ports and a data directory that are free on this machine. Raises
-    NoFreePortsError."""
+    """Return flags for a name, ports and a data directory that are free on this machine. Raises NoFreePortsError."""
     taken = {node.name for node in nodes}
     for number in range(2, _MAX_LOCAL_NODES):
         name = f"{settings.node_name[:120]}-{number}"
@@ -238,9 +273,8 @@ def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: boo
         if settings.history_file not in (None, settings.data_dir / "history.db"):
             arguments += ["--history", f"sqlite:{data_dir / 'history.db'}"]
         return [*arguments, "--http-addr", str(http)]
-    raise NoFreePortsError(
-        f"there are no free ports for another node above those of {settings.node_name}: choose them yourself"
-    )
+    problem = f"there are no free ports for another node above those of {settings.node_name}"
+    raise NoFreePortsError(f"{problem}: choose them yourself")
 
 
 def _is_free(address: HostPort) -> bool:
@@ -256,8 +290,7 @@ def _is_free(address: HostPort) -> bool:
 def _restart_command(settings: Settings, key: str) -> CommandLineSchema:
     """Return the command line of this server with an address that other machines reach, and with a key."""
     bind = _any_address(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
-    arguments = ["agent", "--server", "--bind-addr", str(bind)]
-    arguments += ["--data-dir", str(settings.data_dir.absolute())]
+    arguments = ["agent", "--server", "--bind-addr", str(bind), "--data-dir", str(settings.data_dir.absolute())]
     arguments += _SettingFlags(settings, [name for name in SETTING_KEYS if name not in _COMPUTED_SETTINGS]).arguments
     key = key or base64.b64encode(secrets.token_bytes(32)).decode()
     return CommandLineSchema({SETTING_KEYS["encrypt"].variable: key}, arguments)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -61,13 +62,8 @@ class HistoryCheck:
 
 # ---- /health, /readiness and /liveness: whether anything is wrong, whether to send requests, and whether to restart.
 
-_StaleSince = Annotated[
-    Timestamp,
-    msgspec.Meta(
-        title="StaleSince",
-        description="While the store is unavailable, the time when this server's copy of it was last up to date.",
-    ),
-]
+_STALE_TEXT: Final = "While the store is unavailable, the time when this server's copy of it was last up to date."
+_StaleSince = Annotated[Timestamp, msgspec.Meta(title="StaleSince", description=_STALE_TEXT)]
 
 
 class HealthSchema(msgspec.Struct, frozen=True):
@@ -81,8 +77,7 @@ class HealthSchema(msgspec.Struct, frozen=True):
     stale_since: _StaleSince | UnsetType
     issues: list[str] | UnsetType
     warnings: list[str] | UnsetType
-    """Faults that don't keep this server from working, or not yet: also those of other nodes, and of members of the
-    store."""
+    """Faults that don't keep this server from working yet, including faults of other nodes and of the store."""
     alarms: list[str] | UnsetType
     """The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts."""
     jobs_in_outage: int | UnsetType
@@ -103,11 +98,6 @@ class LivenessSchema(msgspec.Struct, frozen=True):
     status: Literal["alive"] = "alive"
 
 
-_MISSING_DEPENDENCY_WARNING: Final = (
-    "jobs lack a channel, a secret, a calendar or a way to mail their owners: dkron status names them"
-)
-
-
 class HealthRoutes(ContextResource, tag="cluster"):
     @route("GET /health", Permission.NOTHING, responses={503: HealthSchema})
     async def health(self, request: web.Request) -> JsonResponse[HealthSchema]:
@@ -116,13 +106,11 @@ class HealthRoutes(ContextResource, tag="cluster"):
         200: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
         503: Something needs attention; `issues` says what."""
         issues = [*self._services.faults()]
-        mirror = self._mirror
         store, stale_since = self._store_status()
-        lacking = (
-            [_MISSING_DEPENDENCY_WARNING]
-            if any(map(self._context.provisions.describe_missing, mirror.references))
-            else ()
-        )
+        warnings = [*self._services.warnings()]
+        if any(map(self._context.provisions.describe_missing, self._mirror.references)):
+            problem = "jobs lack a channel, a secret, a calendar or a way to mail their owners"
+            warnings.append(f"{problem}: dkron status names them")
         alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
         body = HealthSchema(
             status="unhealthy" if issues else "healthy",
@@ -131,9 +119,9 @@ class HealthRoutes(ContextResource, tag="cluster"):
             store=store,
             stale_since=stale_since,
             issues=issues or UNSET,
-            warnings=[*self._services.warnings(), *lacking] or UNSET,
+            warnings=warnings or UNSET,
             alarms=alarms or UNSET,  # Only names: the texts may name jobs, and this route needs no token.
-            jobs_in_outage=len(mirror.outages) or UNSET,
+            jobs_in_outage=len(self._mirror.outages) or UNSET,
         )
         # Alarms and outages don't change the status, because a load balancer would then take out every server.
         return respond(request, body, status=503 if issues else 200)
@@ -175,17 +163,16 @@ class MetricsRoutes(Resource, tag="cluster"):
         """The metrics in Prometheus' text format."""
         # The event loop owns the data, so it collects the metrics. Formatting takes longer, so a thread does that.
         async with self._scrape_lock:
-            metrics = self._metrics
             lead = self._metrics.leader_view if self._jobs else None
             begun = time.perf_counter()
-            families = [family for family in metrics.registry.collect() if self._jobs or not _has_job_label(family)]
+            families = [each for each in self._metrics.registry.collect() if self._jobs or not _has_job_label(each)]
             rows = None if lead is None else (lead.rows(), lead.running())
 
             def format_metrics() -> bytes:
                 texts = [generate_latest(_FixedCollector(families)).decode()]
                 if rows is not None:
-                    texts.extend(metrics.job_renderer.render(*rows))
-                    texts.append(metrics.job_renderer.render_exporter_metrics(time.perf_counter() - begun))
+                    texts.extend(self._metrics.job_renderer.render(*rows))
+                    texts.append(self._metrics.job_renderer.render_exporter_metrics(time.perf_counter() - begun))
                 return "".join(texts).encode()  # more than 200 MB with 100,000 jobs, so copy it only once
 
             body = await asyncio.to_thread(format_metrics)
@@ -203,9 +190,9 @@ def _has_job_label(family: Metric) -> bool:
     return any("job_name" in sample.labels for sample in family.samples)
 
 
+@dataclass
 class _FixedCollector(Collector):
-    def __init__(self, families: Sequence[Metric]) -> None:
-        self._families = families
+    _families: Sequence[Metric]
 
     def collect(self) -> Iterable[Metric]:
         return self._families

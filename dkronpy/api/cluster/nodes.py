@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import ExistingNode, PathText
-from dkronpy.api.base.query import QueryEntries, QueryText, integer
+from dkronpy.api.base.query import QueryEntries, QueryText, integer, with_default
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import DrainSchema, NodeLimitsSchema, StatusText, describe_drain, describe_limits
@@ -29,6 +29,7 @@ from dkronpy.util.net.hosts import join_host_port
 # ---- /v1/nodes: the nodes, the number of their executions, and the jobs that can run on them.
 
 MAX_LISTED_JOBS: Final = 1000
+JobLimit = Annotated[int, with_default(integer(1, MAX_LISTED_JOBS), 100)]
 
 
 class NodeSchema(msgspec.Struct, frozen=True, gc=False):
@@ -59,9 +60,7 @@ class NodeWithJobsSchema(NodeSchema, frozen=True, gc=False):
 
 class NodeRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/nodes", Permission.SIGN_IN)
-    async def nodes(
-        self, request: web.Request, tags: QueryEntries, executor: QueryText, su: QueryText
-    ) -> list[NodeSchema]:
+    async def nodes(self, request: Request, tags: QueryEntries, executor: QueryText, su: QueryText) -> list[NodeSchema]:
         """The nodes, with the number of executions on each. Sorted by name.
 
         tags: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
@@ -73,37 +72,28 @@ class NodeRoutes(ContextResource, tag="cluster"):
             members = [member for member in members if member.name in picked]
         if executor:
             members = [member for member in members if not member.refusal(executor, {"su": su})]
-        return self._describe_nodes(members, self._context.visibility(request))
+        return self._describe_nodes(members, self._visibility_of(request))
 
     @route("GET /v1/nodes/{node}", Permission.SIGN_IN)
-    async def node(
-        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED_JOBS)] = 100, member: ExistingNode
-    ) -> NodeWithJobsSchema:
+    async def node(self, request: Request, limit: JobLimit, member: ExistingNode) -> NodeWithJobsSchema:
         """A node, and the jobs that can run on it.
 
-        limit: Of the jobs."""
+        limit: The most jobs to list."""
         candidates = self._undrained([member])
         fitting = [
             stored.value.name
             async for stored in cooperatively(self._context.jobs(request))
             if matching_node_names(stored.value.tags, capable_members(stored.value, candidates))
         ]
-        (node,) = self._describe_nodes([member], self._context.visibility(request))
+        (node,) = self._describe_nodes([member], self._visibility_of(request))
         return NodeWithJobsSchema(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
 
     def _undrained(self, members: list[Member]) -> list[Member]:
         return [member for member in members if member.name not in self._mirror.drains]
 
     def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeSchema]:
-        running = Counter[str]()
-        dispatched = Counter[str]()
-        for execution in self._mirror.in_flight():
-            if not (visibility.unlimited or execution.job in visibility.jobs):
-                continue
-            if execution.state is State.RUNNING:
-                running[execution.node] += 1
-            elif execution.state is State.DISPATCHED:
-                dispatched[execution.node] += 1
+        visible = (run for run in self._mirror.in_flight() if visibility.unlimited or run.job in visibility.jobs)
+        counts = Counter((execution.node, execution.state) for execution in visible)
         leader = self._cluster.leader()
         return [
             NodeSchema(
@@ -116,8 +106,8 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 tags=member.tags,
                 drained=describe_drain(self._mirror.drains.get(member.name)),
                 limits=describe_limits(member.limits),
-                running=running[member.name],
-                ordered=dispatched[member.name],
+                running=counts[member.name, State.RUNNING],
+                ordered=counts[member.name, State.DISPATCHED],
             )
             for member in members
         ]
@@ -166,13 +156,13 @@ def describe_plugin(plugin: PluginDescription) -> NotifierSchema:
 
 class ExecutorRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/executors", Permission.SIGN_IN)
-    async def executors(self, request: web.Request) -> list[ExecutorSchema]:
+    async def executors(self, request: Request) -> list[ExecutorSchema]:
         """The executors that jobs can have, with their options and the nodes that can run them. Sorted by name."""
         members = self._context.scope(request).members
         return [self._describe(description, members) for _, description in sorted(known_executors().items())]
 
     @route("GET /v1/executors/{executor}", Permission.SIGN_IN)
-    async def executor(self, request: web.Request, name: PathText) -> ExecutorSchema:
+    async def executor(self, request: Request, name: PathText) -> ExecutorSchema:
         """An executor.
 
         executor: The executor's name, such as `shell`."""

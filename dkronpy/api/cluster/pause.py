@@ -8,7 +8,7 @@ import logging
 from functools import partial
 from typing import Annotated, Final
 
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -42,30 +42,29 @@ _PAUSE_BODY: Final = InBody(object_of(reason=NOTE_SCHEMA) | {"nullable": True})
 
 class PauseRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/pause", Permission.SIGN_IN)
-    async def paused(self, request: web.Request) -> PauseSchema:
+    async def paused(self, request: Request) -> PauseSchema:
         """Whether all scheduling is paused."""
         return describe_pause(self._context.shown_pause, standby=self._context.is_standby)
 
     @route("POST /v1/pause", Permission.ADMIN, errors=[503, 507])
-    async def pause(self, request: web.Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseSchema:
-        """Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing
-        changes."""
+    async def pause(self, request: Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseSchema:
+        """Pause all scheduling in the cluster, unless it is paused already. Runs in flight continue."""
         reason = parse_field("reason", parse_note, body.get("reason"))
         pause = await self._catalog.controls.pause(reason=reason, by=author_of(request))
-        urgent = sum(_is_urgent(stored.value) for stored in self._context.visibility(request).jobs.values())
+        jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
+        urgent = sum(job.notify.level is Urgency.URGENT and _is_started_here(job) for job in jobs)
         return replace(describe_pause(pause), urgent_jobs=urgent or UNSET)
 
     @route("POST /v1/unpause", Permission.ADMIN, errors=[503, 507])
-    async def unpause(self, request: web.Request) -> PauseSchema:
+    async def unpause(self, request: Request) -> PauseSchema:
         """End the pause. Fires that were due during the pause are recorded as skipped."""
         before = self._context.shown_pause
         pause = await self._catalog.controls.unpause(by=author_of(request))
-        shape = describe_pause(pause)
         ended_now = pause.until > 0 and pause != before
-        if ended_now and (skipped := await self._find_skipped_jobs(pause, self._context.visibility(request))):
+        if ended_now and (skipped := await self._find_skipped_jobs(pause, self._visibility_of(request))):
             worst = heapq.nsmallest(MAX_LISTED_JOBS, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
-            shape = replace(shape, skipped=worst, skipped_jobs=len(skipped))
-        return shape
+            return replace(describe_pause(pause), skipped=worst, skipped_jobs=len(skipped))
+        return describe_pause(pause)
 
     async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobSchema]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
@@ -80,9 +79,8 @@ class PauseRoutes(ContextResource, tag="cluster"):
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
             if fires := [fire for fire in (due, recorded.get(job.name)) if fire is not None and fire <= pause.until]:
                 last = schedule is not None and exclusions.next_fire(job, schedule, pause.until) is None
-                skipped.append(
-                    SkippedJobSchema(job.name, format_rfc3339(min(fires)), self._counts_as_urgent(job), last)
-                )
+                urgent = is_urgent(job, partial(get_job_definition, self._mirror), self._mirror.dependents)
+                skipped.append(SkippedJobSchema(job.name, format_rfc3339(min(fires)), urgent, last))
         return skipped
 
     async def _read_skipped_fires(self, pause: Pause) -> dict[str, TimeNs]:
@@ -91,7 +89,7 @@ class PauseRoutes(ContextResource, tag="cluster"):
         query = ExecutionQuery(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
         try:
             async with asyncio.timeout(_HISTORY_TIMEOUT_SECONDS):
-                runs, _ = await self._context.executions.newest(query, _MAX_READ_RUNS)
+                runs, _ = await self._executions.newest(query, _MAX_READ_RUNS)
         except (HistoryError, TimeoutError) as error:
             log.warning("can't read what the pause has skipped, so only the schedules count: %r", error)
             return {}
@@ -104,13 +102,6 @@ class PauseRoutes(ContextResource, tag="cluster"):
             if run.job in jobs and exclusions.find(jobs[run.job].value, run.fire) is None
         }
 
-    def _counts_as_urgent(self, job: Job) -> bool:
-        return is_urgent(job, partial(get_job_definition, self._mirror), self._mirror.dependents)
-
 
 def _is_started_here(job: Job) -> bool:
     return not (job.disabled or job.shadow or job.is_external)
-
-
-def _is_urgent(job: Job) -> bool:
-    return job.notify.level is Urgency.URGENT and _is_started_here(job)

@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy import __version__
 from dkronpy.api.base.access import ANONYMOUS_CALLER, author_of, caller
 from dkronpy.api.base.context import ClusterKeyring
 from dkronpy.api.base.describe import STRING, Doc, JsonObject, MediaTypes, object_of, schema_ref
-from dkronpy.api.base.pages import accepts_html, redirect_to_dashboard
 from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
 from dkronpy.api.base.query import QueryText
-from dkronpy.api.base.requests import read_json_object
+from dkronpy.api.base.requests import accepts_html, read_json_object, redirect_to_dashboard
 from dkronpy.api.base.responses import (
     CountedList,
     HttpError,
@@ -26,6 +26,7 @@ from dkronpy.api.base.responses import (
     invalid,
     parse_field,
     respond,
+    respond_counted,
     retry_later,
 )
 from dkronpy.api.base.routing import ContextResource, route
@@ -45,6 +46,8 @@ from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
 
 # ---- The node and its cluster: index, leader, members, draining nodes, and leaving the cluster.
+
+_IndexOrRedirect = Annotated[Response, MediaTypes({"application/json": schema_ref("Index")})]
 
 
 class IndexSchema(msgspec.Struct, frozen=True):
@@ -96,9 +99,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         return describe_member(member, self._mirror.drains.get(member.name))
 
     @route("GET /", Permission.SIGN_IN)
-    async def root(
-        self, request: web.Request
-    ) -> Annotated[web.Response, MediaTypes({"application/json": schema_ref("Index")})]:
+    async def root(self, request: Request) -> _IndexOrRedirect:
         """A summary of the node. Browsers, which accept `text/html`, are redirected to the dashboard."""
         if accepts_html(request):
             return redirect_to_dashboard(request)
@@ -106,7 +107,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
 
     @route("GET /v1", Permission.SIGN_IN)
     @route("GET /v1/", Permission.SIGN_IN, operation_id="indexWithSlash")
-    async def index(self, request: web.Request) -> IndexSchema:
+    async def index(self, request: Request) -> IndexSchema:
         """A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash."""
         settings = self._settings()
         members = self._context.scope(request).members
@@ -133,26 +134,21 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         return IndexSchema(agent, serf, tags)
 
     @route("GET /v1/whoami", Permission.SIGN_IN)
-    async def whoami(self, request: web.Request, job: QueryText) -> CallerSchema:
+    async def whoami(self, request: Request, job: QueryText) -> CallerSchema:
         """Who sent the request, and what their roles allow.
 
         job: The name of a job, which may be a deleted or a new one."""
         sender = caller(request)
-        visibility = self._context.visibility(request)
-        mirror = self._mirror
-        credential = (
-            mirror.tokens.get(sender.name) if sender.via is AuthMethod.TOKEN else mirror.sessions.get(sender.session)
-        )
-        shape = CallerSchema(
+        visibility = self._visibility_of(request)
+        has_token = sender.via is AuthMethod.TOKEN
+        credential = self._mirror.tokens.get(sender.name) if has_token else self._mirror.sessions.get(sender.session)
+        permissions = JOB_PERMISSIONS if job else JOB_PERMISSIONS + GLOBAL_PERMISSIONS
+        return CallerSchema(
             name=sender.name,
             write=sender.access.allows(Permission.EDIT),
             tokens=sender is not ANONYMOUS_CALLER,
             roles=[role.to_document() for role in sender.access.roles],
-            allows=[
-                each
-                for each in (JOB_PERMISSIONS if job else JOB_PERMISSIONS + GLOBAL_PERMISSIONS)
-                if visibility.allows(each, job)
-            ],
+            allows=[permission for permission in permissions if visibility.allows(permission, job)],
             groups=sender.groups,
             session=bool(sender.session),
             via=sender.via,
@@ -160,10 +156,9 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             version=__version__,
             timezone=default_zone().name,
         )
-        return shape
 
     @route("GET /v1/leader", Permission.SIGN_IN, errors=[503])
-    async def leader(self, request: web.Request) -> MemberSchema:
+    async def leader(self, request: Request) -> MemberSchema:
         """The leader."""
         name = self._cluster.leader()
         for member in self._cluster.members():
@@ -172,7 +167,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         raise retry_later("there is currently no leader: try again")
 
     @route("GET /v1/isleader", Permission.SIGN_IN, responses={404: Literal["I am a follower"]})
-    async def is_leader(self, request: web.Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
+    async def is_leader(self, request: Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
         """Whether this node is the leader.
 
         200: This node is the leader.
@@ -182,31 +177,29 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         return respond(request, "I am a follower", status=404)
 
     @route("GET /v1/members", Permission.SIGN_IN)
-    async def members(self, request: web.Request) -> CountedList[MemberSchema]:
+    async def members(self, request: Request) -> CountedList[MemberSchema]:
         """All known nodes."""
-        shapes = [self._describe(member) for member in self._context.scope(request).members]
-        return respond(request, shapes, headers={"X-Total-Count": str(len(shapes))})
+        return respond_counted(request, [self._describe(member) for member in self._context.scope(request).members])
 
     @route("GET /v1/raft/peers", Permission.SIGN_IN)
-    async def peers(self, request: web.Request) -> list[PeerSchema]:
+    async def peers(self, request: Request) -> list[PeerSchema]:
         """The servers that elect the leader, as seen by this one. Sorted by name."""
         return [PeerSchema(peer.node, peer.address, peer.state) for peer in self._cluster.peers()]
 
     @route("POST /v1/nodes/{node}/drain", Permission.ADMIN, errors=[503, 507])
-    async def drain(self, request: web.Request, member: ExistingNode) -> MemberSchema:
-        """Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same
-        node."""
+    async def drain(self, request: Request, member: ExistingNode) -> MemberSchema:
+        """Drain a node, so that it gets no new runs. Runs in flight continue, and so do their retries on that node."""
         await self._catalog.controls.drain(member.name, by=author_of(request))
         return self._describe(member)
 
     @route("POST /v1/nodes/{node}/undrain", Permission.ADMIN, errors=[503, 507])
-    async def undrain(self, request: web.Request, member: ExistingNode) -> MemberSchema:
+    async def undrain(self, request: Request, member: ExistingNode) -> MemberSchema:
         """Stop draining a node."""
         await self._catalog.controls.undrain(member.name, by=author_of(request))
         return self._describe(member)
 
     @route("POST /v1/nodes/{node}/leave", Permission.ADMIN)
-    async def dismiss(self, request: web.Request, member: ExistingNode) -> MemberSchema:
+    async def dismiss(self, request: Request, member: ExistingNode) -> MemberSchema:
         """Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
 
         200: The node has agreed to leave.
@@ -217,14 +210,13 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         try:
             await (self._cluster.leave() if own else self._cluster.dismiss(member))
         except ConnectionError as error:
-            raise HttpError(
-                409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM"
-            ) from error
+            detail = f"{member.name} has not agreed to leave ({error}): stop its agent with TERM"
+            raise HttpError(409, detail) from error
         self._auditor.record(author_of(request), AuditAction.LEFT, ObjectKind.NODE, member.name)
         return self._describe(member)
 
     @route("POST /v1/leave", Permission.ADMIN)
-    async def leave(self, request: web.Request) -> list[MemberSchema]:
+    async def leave(self, request: Request) -> list[MemberSchema]:
         """Make this node leave the cluster and stop.
 
         200: The node is leaving. These members remain."""
@@ -260,10 +252,10 @@ class KeyReportSchema(msgspec.Struct, frozen=True):
     """When removing: the servers whose etcd has yet to restart, and accepts the key until then."""
 
 
-async def _read_key(request: web.Request) -> bytes:
+async def _read_key(request: Request) -> bytes:
     text = (await read_json_object(request)).get("key")
     if not (isinstance(text, str) and (key := parse_field("key", parse_key, text))):
-        raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
+        raise invalid("key", "must be a key in base64, as dkron keygen prints it")
     return key
 
 
@@ -274,34 +266,37 @@ _NO_KEYRING: Final = {409: Annotated[ProblemResponse, Doc("Gossip is not encrypt
 
 class KeyringRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/keyring", Permission.ADMIN, responses=_NO_KEYRING)
-    async def list_keys(self, request: web.Request) -> KeyReportSchema:
+    async def list_keys(self, request: Request) -> KeyReportSchema:
         """The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`."""
         keyring = self._require_keyring()
-        self._audit(request, AuditAction.READ)
+        self._auditor.record(author_of(request), AuditAction.READ, ObjectKind.KEYRING)
         return self._describe(await keyring.list_keys())
 
     @route("POST /v1/keyring/install", Permission.ADMIN, responses=_NO_KEYRING)
-    async def install_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
-        """Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the
-        request."""
-        return self._describe(
-            await self._apply(request, self._require_keyring().install_key, await read_key(), AuditAction.CREATED)
-        )
+    async def install_key(self, request: Request, read_key: _KeyBody) -> KeyReportSchema:
+        """Install a key with which all nodes can decrypt. Unless `complete` is true, repeat the request."""
+        keyring = self._require_keyring()
+        key = await read_key()
+        self._auditor.record(author_of(request), AuditAction.CREATED, ObjectKind.KEYRING)
+        return self._describe(await keyring.install_key(key))
 
     @route("POST /v1/keyring/use", Permission.ADMIN, responses=_NO_KEYRING)
-    async def use_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
+    async def use_key(self, request: Request, read_key: _KeyBody) -> KeyReportSchema:
         """Make all nodes encrypt with an installed key. Unless `complete` is true, repeat the request."""
-        return self._describe(
-            await self._apply(request, self._require_keyring().use_key, await read_key(), AuditAction.USED)
-        )
+        keyring = self._require_keyring()
+        key = await read_key()
+        self._auditor.record(author_of(request), AuditAction.USED, ObjectKind.KEYRING)
+        return self._describe(await keyring.use_key(key))
 
     @route("POST /v1/keyring/remove", Permission.ADMIN, responses=_NO_KEYRING)
-    async def remove_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportSchema:
+    async def remove_key(self, request: Request, read_key: _KeyBody) -> KeyReportSchema:
         """Remove a key from all nodes. It must not be in use. Unless `complete` is true, repeat the request."""
         keyring = self._require_keyring()
         # The store may still have secrets that only this key decrypts.
         await self._catalog.reencrypt()
-        report = await self._apply(request, keyring.remove_key, await read_key(), AuditAction.DELETED)
+        key = await read_key()
+        self._auditor.record(author_of(request), AuditAction.DELETED, ObjectKind.KEYRING)
+        report = await keyring.remove_key(key)
         return self._describe(report, await self._cluster.wait_for_key_removal())
 
     def _require_keyring(self) -> ClusterKeyring:
@@ -310,33 +305,18 @@ class KeyringRoutes(ContextResource, tag="cluster"):
             raise HttpError(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
         return keyring
 
-    async def _apply(
-        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], key: bytes, action: AuditAction
-    ) -> KeyReport:
-        self._audit(request, action)
-        return await change(key)
-
-    def _audit(self, request: web.Request, action: AuditAction) -> None:
-        self._auditor.record(author_of(request), action, ObjectKind.KEYRING)
-
     def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportSchema:
         # Gossip may have forgotten a server that is down, but the store still expects it back.
         membership, _ = self._cluster.store_members()
         down = {*membership.voters} - {member.name for member in self._cluster.members() if member.is_alive}
         unreached = sorted({*report.unreached, *down})
-        return KeyReportSchema(
-            report.complete,
-            report.members,
-            report.answered,
-            report.errors,
-            report.keys,
-            report.primary,
-            unreached,
-            [*still_accepting],
-        )
+        fields: JsonObject = dataclasses.asdict(report) | {"unreached": unreached}
+        return KeyReportSchema(**fields, complete=report.complete, still_accepting=[*still_accepting])
 
 
 # ---- /v1/settings: settings that apply to the whole cluster.
+
+_SettingsBody = Annotated[JsonObject, InBody(ClusterSettingsSpec)]
 
 
 class FormerZoneSchema(msgspec.Struct, frozen=True):
@@ -361,14 +341,12 @@ class ClusterSettingsSchema(msgspec.Struct, frozen=True):
 
 class SettingsRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/settings", Permission.VIEW_ALL)
-    async def settings(self, request: web.Request) -> ClusterSettingsSchema:
+    async def settings(self, request: Request) -> ClusterSettingsSchema:
         """The settings of the whole cluster."""
         return self._describe()
 
     @route("PUT /v1/settings", Permission.ADMIN, errors=[503, 507])
-    async def put_settings(
-        self, request: web.Request, body: Annotated[JsonObject, InBody(ClusterSettingsSpec)]
-    ) -> ClusterSettingsSchema:
+    async def put_settings(self, request: Request, body: _SettingsBody) -> ClusterSettingsSchema:
         """Replace the settings of the whole cluster. They apply to all executions that start from now on.
 
         env: The environment of every run. Variables of the job or the trigger override it.
@@ -376,14 +354,14 @@ class SettingsRoutes(ContextResource, tag="cluster"):
             stays. With it, `env` stays if it is left out.
         200: The settings, as changed."""
         reject_synonyms(body, ("env", "timezone"))
-        written = parse_document(ClusterSettingsSpec, body)
-        env = written.env
+        spec = parse_document(ClusterSettingsSpec, body)
+        env = spec.env
         if named := [name for name, text in env.items() if find_secret_names(text)]:
             raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
-        if written.timezone:
-            parse_field("timezone", get_zone, written.timezone)
-            await self._catalog.zones.choose(written.timezone, by=author_of(request))
-        if not written.timezone or ("env" in body and env != self._describe().env):
+        if spec.timezone:
+            parse_field("timezone", get_zone, spec.timezone)
+            await self._catalog.zones.choose(spec.timezone, by=author_of(request))
+        if not spec.timezone or ("env" in body and env != self._describe().env):
             await self._catalog.controls.put_settings(env, by=author_of(request))
         return self._describe()
 

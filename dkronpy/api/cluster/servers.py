@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.context import Services
@@ -55,13 +55,13 @@ class ClusterStoreSchema(msgspec.Struct, frozen=True):
 
 class ServerRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/store", Permission.VIEW_ALL)
-    async def store(self, request: web.Request) -> ClusterStoreSchema:
+    async def store(self, request: Request) -> ClusterStoreSchema:
         """The kind of store, and the servers that keep an embedded one, as this server sees them."""
         return describe_store(self._services)
 
     @route("DELETE /v1/nodes/{node}", Permission.ADMIN, errors=[409, 503])
-    async def remove_node(self, request: web.Request, name: PathText) -> None:
-        """Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
+    async def remove_node(self, request: Request, name: PathText) -> None:
+        """Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
 
         node: The node's name."""
         member = next((member for member in self._cluster.members() if member.name == name), None)
@@ -77,16 +77,12 @@ class ServerRoutes(ContextResource, tag="cluster"):
 
 
 def describe_store(services: Services) -> ClusterStoreSchema:
-    """Return the store as this server sees it."""
     membership, view = services.cluster.store_members()
     backend = str(services.settings().backend)
     if view is None:
         return ClusterStoreSchema(backend, [], None, 0)
-    shapes = [
-        _describe_member(store_member, view)
-        for store_member in sorted(membership.seats, key=lambda store_member: store_member.name)
-    ]
-    return ClusterStoreSchema(backend, shapes, view.failure_tolerance, membership.generation)
+    members = [_describe_member(member, view) for member in sorted(membership.seats, key=lambda member: member.name)]
+    return ClusterStoreSchema(backend, members, view.failure_tolerance, membership.generation)
 
 
 def _describe_member(store_member: EtcdMember, view: ClusterView) -> StoreMemberSchema:

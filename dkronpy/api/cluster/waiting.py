@@ -19,12 +19,14 @@ from dkronpy.core.model.auth.roles import Permission
 
 def waiting_app(reason: Callable[[], str], services: Services) -> web.Application:
     """Return the application that serves the port until the real API takes over."""
-    gate = OriginGuard(services.settings)
+    guard = OriginGuard(services.settings)
     callers = Authenticator(services)
 
-    async def may_see_store(request: web.Request) -> bool:
-        """Without its store, the server only knows the tokens of its token file."""
-        if request.method != "GET" or await gate.find_rejection(request, services.settings()) is not None:
+    async def may_show_store(request: web.Request) -> bool:
+        """Return whether the store lacks a quorum and the caller may see it. Only the token file is known yet."""
+        if (describe_store(services).tolerates or 0) >= 0:
+            return False
+        if request.method != "GET" or await guard.find_rejection(request, services.settings()) is not None:
             return False
         try:
             return callers.authenticate(request).access.allows(Permission.VIEW_ALL)
@@ -37,11 +39,7 @@ def waiting_app(reason: Callable[[], str], services: Services) -> web.Applicatio
         elif request.path == "/health":
             health = HealthSchema("unhealthy", False, None, "unavailable", UNSET, [reason()], UNSET, UNSET, UNSET)
             response = respond(request, health, status=503)
-        elif (
-            request.path == "/v1/store"
-            and (describe_store(services).tolerates or 0) < 0
-            and await may_see_store(request)
-        ):
+        elif request.path == "/v1/store" and await may_show_store(request):
             response = respond(request, describe_store(services))
         else:
             response = retry_later(f"this server is not ready: {reason()}").response()

@@ -10,7 +10,7 @@ from operator import attrgetter
 from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, StreamResponse
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
@@ -104,7 +104,7 @@ class _JobPlan:
     """Whether the job is refused because of the caller's roles."""
 
 
-async def read_bulk_json(request: web.Request) -> Any:
+async def read_bulk_json(request: Request) -> Any:
     """Return the decoded body of a request that may have many jobs."""
     return decode(await read_body(request, MAX_BULK_BYTES))
 
@@ -115,12 +115,12 @@ BULK_SCHEMAS: Final[dict[str, JsonObject]] = {
 }
 """Describes the fields that a request leaves untyped, because each job and calendar is validated by itself."""
 _ApplyBody = Annotated[ApplyRequest, InBody(read=read_bulk_json, required=True, strict=True, adjust=BULK_SCHEMAS)]
-_ApplyStream = Annotated[web.StreamResponse, MediaTypes({"application/json": array_of(schema_ref("Applied"))})]
+_ApplyStream = Annotated[StreamResponse, MediaTypes({"application/json": array_of(schema_ref("Applied"))})]
 
 
 class ApplyRoutes(ContextResource, tag="jobs"):
     @route("POST /v1/apply", Permission.VIEW)
-    async def apply(self, request: web.Request, body: _ApplyBody, preview: QueryFlag) -> _ApplyStream:
+    async def apply(self, request: Request, body: _ApplyBody, preview: QueryFlag) -> _ApplyStream:
         """Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
 
         Jobs that don't differ are not written. Unlike other routes, this one rejects unknown fields at every level. The
@@ -140,20 +140,19 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         for name in body.secrets:
             check_secret_access(request, name, permission)
         secrets = self._context.usable_secrets(request, permission).union(body.secrets)
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
         checked, parts = await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
-        plans = {
-            name: self._plan(*each, visibility) async for name, each in cooperatively(checked.items(), _JOBS_PER_TURN)
-        }
+        jobs = cooperatively(checked.items(), _JOBS_PER_TURN)
+        plans = {name: self._plan(requested, visibility) async for name, requested in jobs}
         # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
         if not (body.dry_run and preview):
             for name in (name for name, plan in plans.items() if plan.forbidden):
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         exclusions = await preview_exclusions(self._context, body.calendars) if body.dry_run else None
         # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
-        response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
+        response = StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
         separator = b"["
         failure = ""
@@ -168,11 +167,9 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         await response.write(b"]" if parts else b"[]")
         return response
 
-    def _plan(
-        self, job: Job, current: Versioned[Job] | None, warnings: list[FieldErrorSchema], visibility: Visibility
-    ) -> _JobPlan:
-        """Return what to do with a job. `current` is the stored job, if the caller may see it. In the dry run of a
-        caller who may only read, the limits of roles are not checked."""
+    def _plan(self, requested: RequestedJob, visibility: Visibility) -> _JobPlan:
+        """Return what to do with a job. The limits of roles are not checked for a caller who may only read."""
+        job, current, warnings = requested
         action, reason = _choose_action(job, current)
         if action != "unchanged" and visibility.access.allows(Permission.EDIT):
             errors = self._context.scope_of(visibility).refusals(get_job_definition(self._mirror, job.name), job)
@@ -204,8 +201,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
 
     def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedSchema:
-        """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
-        changes."""
+        """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
         name = plan.job.name
         old = None if plan.stored is None else plan.stored.value
         changes: list[FieldChangeSchema] = []
@@ -257,10 +253,9 @@ async def validate_jobs(
         indexes[name] = index
         stored = visibility.jobs.get(name)
         try:
-            job, warnings = _check_job(data, stored, check)
-            checked[name] = RequestedJob(
-                job, stored, [*warnings, *(FieldErrorSchema(*each) for each in node_warnings(job))]
-            )
+            job, warnings = _check_job(data, None if stored is None else stored.value, check)
+            warnings += [FieldErrorSchema(*each) for each in node_warnings(job)]
+            checked[name] = RequestedJob(job, stored, warnings)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= MAX_ERRORS:
@@ -283,9 +278,8 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
     for name, data in calendars.items():
         try:
             calendar = parse_document(Calendar, add_time_offsets(data))
-            calendar = await asyncio.to_thread(
-                prepare_calendar, calendar, context.services.now()
-            )  # large ones take a while
+            # Large calendars take a while to read.
+            calendar = await asyncio.to_thread(prepare_calendar, calendar, context.services.now())
         except ScheduleError as error:
             raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
         except SpecError as error:
@@ -295,14 +289,9 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
     return Exclusions(records)
 
 
-def _check_job(
-    data: object, stored: Versioned[Job] | None, check: Callable[..., Job]
-) -> tuple[Job, list[FieldErrorSchema]]:
-    """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
-    unknown fields.
-
-    An unknown option that the stored job has, too, is only a warning: earlier versions ignored it."""
-    old = None if stored is None else stored.value
+def _check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tuple[Job, list[FieldErrorSchema]]:
+    """Return the job that a decoded object describes, and warnings. Raises SpecError, also for unknown fields. An
+    unknown option that the `old` job has, too, is only a warning, because earlier releases ignored it."""
     unknown = find_unknown_fields(Job, data, JOB_FIELDS)
     tolerated = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
     errors = [found for found in unknown if found not in tolerated]
@@ -330,8 +319,8 @@ def _choose_action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, st
     if stored is None:
         return "created", ""
     old = stored.value
-    tolerated = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
-    if tolerated == old or job.to_document(old) == old.to_document():
+    comparable = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
+    if comparable == old or job.to_document(old) == old.to_document():
         return "unchanged", ""
     return ("refused", str(OwnedByDirectoryError.job(old))) if old.source else ("changed", "")
 

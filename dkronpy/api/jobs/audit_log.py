@@ -1,12 +1,13 @@
-"""The routes of the audit log, and of the changes to one job's definition."""
+"""The routes of the audit log, which says who did or tried what, and of the changes to one job's definition."""
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext
@@ -16,16 +17,23 @@ from dkronpy.api.base.query import Alias, QueryBoolean, QueryText, QueryTime, ch
 from dkronpy.api.base.responses import JsonResponse, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
-from dkronpy.api.jobs.job_values import is_job_write, with_job_values
-from dkronpy.core.model.auth.audit import JOB_OBJECT_KINDS, AuditAction, AuditEvent, ObjectKind
+from dkronpy.core.model.auth.audit import (
+    JOB_OBJECT_KINDS,
+    MAX_DETAIL_CHARS,
+    AuditAction,
+    AuditEvent,
+    ObjectKind,
+    changed_fields,
+)
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.values.differences import MASK, Concealed, FieldValues, conceal_values, diff_for_audit, flatten_fields
+from dkronpy.core.values.environment import parse_environment
+from dkronpy.core.values.passwords import contains_password, is_password
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.history.contract import AuditEventWithId, AuditQuery
-
-# ---- GET /v1/activity: who did or tried what, newest first. Reads the store and the history.
 
 MAX_PAGE_EVENTS: Final = 1000
 _MAX_READS_PER_PAGE: Final = 10
@@ -47,14 +55,12 @@ class DifferenceSchema(msgspec.Struct, frozen=True):
 
 
 class AuditEventSchema(msgspec.Struct, frozen=True, gc=False):
-    """An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the
-    object."""
+    """An event in the audit log: what somebody did or tried. `kind` and `name` identify the object."""
 
     id: str
     at: Timestamp
     by: str
-    """A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is
-    not known."""
+    """A token's name, `api` without tokens, a node or one of its directories, or a link. Empty if unknown."""
     action: Annotated[str, one_of(*AuditAction, title="Action")]
     kind: Annotated[str, one_of(*ObjectKind, title="ObjectKind")]
     name: str
@@ -65,8 +71,7 @@ class AuditEventSchema(msgspec.Struct, frozen=True, gc=False):
     execution: str
     """The execution that was ended; otherwise empty."""
     detail: str
-    """A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was
-    refused."""
+    """A few words: the changed fields, a pause's reason, a trigger's description, or the refused request."""
     origin: str = msgspec.field(name="from")
     """The address that the request came from. Empty if a node acted by itself."""
     allowed: bool
@@ -79,6 +84,18 @@ class AuditEventSchema(msgspec.Struct, frozen=True, gc=False):
     for a secret. Empty if the caller may not read the object. Jobs only have them with `job_values`."""
     cut: bool
     """Whether values were too large, so that they are shortened or left out."""
+
+
+class ChangeSchema(msgspec.Struct, frozen=True):
+    """One change of a job's definition."""
+
+    at: Timestamp
+    by: str
+    action: Literal["created", "changed", "deleted"]
+    changes: dict[str, DifferenceSchema]
+    """The fields that differ from the previous definition."""
+    job: dict[str, Any] | None
+    """The definition after the change; null if the job was deleted."""
 
 
 class _AuditParameters(msgspec.Struct, kw_only=True):
@@ -102,29 +119,31 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
 
 
 class AuditLogRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/jobs/{job}/changes", Permission.VIEW, errors=[503], tag="jobs")
+    async def changes(self, request: Request, name: JobName) -> list[ChangeSchema]:
+        """Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available
+        until its history is deleted."""
+        edits = self._visibility_of(request).redact_edits(await self._catalog.jobs.list_edits(name))
+        if not edits:
+            raise no_job(name)
+        return describe_edits(edits)
+
     @route("GET /v1/activity", Permission.VIEW)
     async def activity(
-        self, request: web.Request, query: _AuditParameters
+        self, request: Request, query: _AuditParameters
     ) -> Annotated[JsonResponse[list[AuditEventSchema]], NEXT_CURSOR]:
         """Who did or tried what, when and from where, newest first.
 
-        `retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included.
-        Callers whose roles cover only some jobs get the acts on these."""
-        visibility = self._context.visibility(request)
+        `retention-activity` says how long events are kept. Runs that the schedule or a parent starts are left out.
+        Callers whose roles cover only some jobs get the events about these jobs."""
+        visibility = self._visibility_of(request)
         events, cursor = await self._read_page(self._build_query(query), visibility, query.limit)
         if query.job_values:
-            events = await self._with_job_values(events, visibility)
-        shapes = [describe_audit_event(id, event, values=sees_values(visibility, event)) for id, event in events]
-        return respond(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
-
-    async def _with_job_values(
-        self, events: Sequence[AuditEventWithId], visibility: Visibility
-    ) -> list[AuditEventWithId]:
-        names = {event.name for _, event in events if is_job_write(event)}
-        edits = {name: visibility.redact_edits(await self._catalog.jobs.list_edits(name)) for name in names}
-        return [
-            (id, with_job_values(event, edits[event.name]) if is_job_write(event) else event) for id, event in events
-        ]
+            names = {event.name for _, event in events if is_job_write(event)}
+            edits = {name: visibility.redact_edits(await self._catalog.jobs.list_edits(name)) for name in names}
+            events = [(id, with_job_values(one, edits[one.name]) if is_job_write(one) else one) for id, one in events]
+        items = [describe_audit_event(id, event, values=sees_values(visibility, event)) for id, event in events]
+        return respond(request, items, headers={"X-Next-Cursor": cursor} if cursor else None)
 
     def _build_query(self, query: _AuditParameters) -> AuditQuery:
         ends = [end for end in (query.cursor, "" if query.until is None else first_id_at(query.until + 1)) if end]
@@ -157,12 +176,10 @@ class AuditLogRoutes(ContextResource, tag="cluster"):
 
 
 async def read_audit_events(context: ApiContext, query: AuditQuery, limit: int) -> list[AuditEventWithId]:
-    services = context.services
     # The store is read first, so that an event which moves to the history meanwhile is found in one of them.
-    entries = {
-        id: stored.value for id, stored in services.mirror.audit_events.items() if query.matches(id, stored.value)
-    }
-    if (archive := services.history.audit_log) is not None:
+    in_store = context.services.mirror.audit_events
+    entries = {id: stored.value for id, stored in in_store.items() if query.matches(id, stored.value)}
+    if (archive := context.services.history.audit_log) is not None:
         entries = {**dict(await archive.list_newest(query, limit)), **entries}
     return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
 
@@ -201,36 +218,10 @@ def describe_audit_event(id: str, event: AuditEvent, *, values: bool = True) -> 
     )
 
 
-# ---- GET /v1/jobs/{job}/changes: who changed a job's definition, when and how.
-
-
-class ChangeSchema(msgspec.Struct, frozen=True):
-    """One change of a job's definition."""
-
-    at: Timestamp
-    by: str
-    action: Literal["created", "changed", "deleted"]
-    changes: dict[str, DifferenceSchema]
-    """The fields that differ from the previous definition."""
-    job: dict[str, Any] | None
-    """The definition after the change; null if the job was deleted."""
-
-
-class ChangeRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/jobs/{job}/changes", Permission.VIEW, errors=[503])
-    async def changes(self, request: web.Request, name: JobName) -> list[ChangeSchema]:
-        """Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available
-        until its history is deleted."""
-        edits = self._context.visibility(request).redact_edits(await self._catalog.jobs.list_edits(name))
-        if not edits:
-            raise no_job(name)
-        return describe_edits(edits)
-
-
 def describe_edits(edits: Sequence[Edit]) -> list[ChangeSchema]:
     """Return what each edit changed, newest first; `edits` are oldest first. The intermediate revisions of a cutover
     from or to another scheduler are left out, so that the cutover shows as one change."""
-    shapes: list[ChangeSchema] = []
+    changes: list[ChangeSchema] = []
     before: dict[str, Any] | None = None
     old: Job | None = None
     for edit in edits:
@@ -246,11 +237,85 @@ def describe_edits(edits: Sequence[Edit]) -> list[ChangeSchema]:
             action = "created"
         else:
             action = "changed"
-            compared = edit.job.to_document(old)
-            differences = {
-                field: DifferenceSchema(before[field], new) for field, new in compared.items() if before[field] != new
-            }
-        shapes.append(ChangeSchema(format_rfc3339(edit.since), edit.by, action, differences, after))
+            fields = edit.job.to_document(old)
+            differences = {key: DifferenceSchema(before[key], new) for key, new in fields.items() if before[key] != new}
+        changes.append(ChangeSchema(format_rfc3339(edit.since), edit.by, action, differences, after))
         before = after
         old = edit.job
-    return shapes[::-1]
+    return changes[::-1]
+
+
+# ---- The old and new values in events about jobs. They come from the job's stored versions (its edits).
+
+_WRITE_ACTIONS: Final = {
+    AuditAction.CREATED,
+    AuditAction.CHANGED,
+    AuditAction.ENABLED,
+    AuditAction.DISABLED,
+    AuditAction.RESTORED,
+    AuditAction.DELETED,
+}
+
+
+def is_job_write(event: AuditEvent) -> bool:
+    return event.kind == ObjectKind.JOB and event.action in _WRITE_ACTIONS
+
+
+def with_job_values(event: AuditEvent, edits: Sequence[Edit]) -> AuditEvent:
+    """Add the changed values to an event about a job's write, if the job's `edits` (oldest first) still have them."""
+    index = bisect_right(edits, event.version or event.at, key=lambda edit: edit.since) - 1
+    if index < 0:
+        return event
+    edit = edits[index]
+    old = edits[index - 1].job if index else None
+    if not _belongs_to_edit(event, old, edit):
+        return event
+    before, after = (None if job is None else _flatten_job(job) for job in (old, edit.job))
+    if before is None or after is None:
+        before, after = (values and _without_defaults(values) for values in (before, after))
+    changes, cut = diff_for_audit(before, after)
+    return msgspec.structs.replace(event, changes=changes, cut=cut)
+
+
+def _belongs_to_edit(event: AuditEvent, old: Job | None, edit: Edit) -> bool:
+    """Whether an audit event was recorded together with this edit. Events of release 0.2.0 name no version."""
+    if (edit.job is None) != (event.action == AuditAction.DELETED):
+        return False
+    if event.version:
+        return event.version == edit.since
+    fields = ", ".join(changed_fields(old, edit.job))[:MAX_DETAIL_CHARS]
+    return event.by == edit.by and event.at - edit.since < SECOND and event.detail in ("", fields)
+
+
+def _flatten_job(job: Job) -> FieldValues:
+    """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
+    document = job.to_document()
+    stored = dict(flatten_fields({"executor_config": job.executor_config, "processors": job.processors}))
+    values = {path: _conceal_secret(path, stored.get(path, shown), shown) for path, shown in flatten_fields(document)}
+    schedules = document["schedules"]
+    parameters = document["parameters"]
+    if schedules:
+        values["schedules"] = Concealed(schedules, [{**e, "env": dict.fromkeys(e["env"], MASK)} for e in schedules])
+    if parameters:
+        values["parameters"] = Concealed(parameters, [{**p, "default": p["default"] and MASK} for p in parameters])
+    return values
+
+
+def _conceal_secret(path: str, value: Any, shown: Any) -> Any:
+    """Conceal hidden options, variables, headers, and texts that seem to contain a password."""
+    if not (value and isinstance(value, str)):
+        return value
+    if path == "executor_config.env":
+        try:
+            return conceal_values(parse_environment(value))
+        except ValueError:  # An executor of a package may read the variables in another way.
+            return Concealed(value)
+    secret = value != shown or path == "executor_config.headers" or is_password(path, value) or contains_password(value)
+    return Concealed(value) if secret else value
+
+
+_DEFAULT_VALUES: Final = _flatten_job(Job(""))
+
+
+def _without_defaults(values: FieldValues) -> FieldValues:
+    return {path: value for path, value in values.items() if path != "name" and value != _DEFAULT_VALUES.get(path)}

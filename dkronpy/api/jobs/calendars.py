@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import author_of
@@ -70,57 +70,50 @@ class CalendarReviewSchema(msgspec.Struct, frozen=True):
 
 class CalendarRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/calendars", Permission.SIGN_IN)
-    async def calendars(self, request: web.Request) -> list[CalendarDocument]:
+    async def calendars(self, request: Request) -> list[CalendarDocument]:
         """The calendars, by name."""
         return [calendar_document(*item) for item in self._context.calendars.items()]
 
     @route("GET /v1/calendars/{calendar}", Permission.SIGN_IN)
-    async def calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
+    async def calendar(self, request: Request, name: RecordName) -> CalendarDocument:
         """A calendar."""
         return calendar_document(name, self._require_calendar(name))
 
     @route("GET /v1/calendars/{calendar}/times", Permission.SIGN_IN)
     async def calendar_times(
-        self, request: web.Request, name: RecordName, count: Deferred[FireCount]
+        self, request: Request, name: RecordName, count: Deferred[FireCount]
     ) -> ExcludedTimesSchema:
         """The times of the coming year that a calendar excludes. Adjacent times are joined."""
         calendar = self._require_calendar(name)
         return await self._list_times(count(), lambda _: calendar)
 
     @route("POST /v1/calendar/preview", Permission.SIGN_IN)
-    async def preview_calendar(
-        self, request: web.Request, data: _CalendarBody, count: FireCount
-    ) -> ExcludedTimesSchema:
+    async def preview_calendar(self, request: Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesSchema:
         """The times of the coming year that any calendar excludes, without creating it."""
-        return await self._list_times(
-            count, lambda now: _prepare(parse_document(Calendar, add_time_offsets(data)), now)
-        )
+        return await self._list_times(count, lambda now: _parse_calendar(data, now))
 
     async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesSchema:
         now = self._now()
         # Large iCalendar files and public holidays take a while to read.
         timezone, times = await asyncio.to_thread(lambda: list_excluded_periods(read(now), now, count))
-        shapes = [ExcludedTimeSchema(time.start, time.end, time.summary) for time in times]
-        return ExcludedTimesSchema(timezone, shapes)
+        return ExcludedTimesSchema(timezone, [ExcludedTimeSchema(time.start, time.end, time.summary) for time in times])
 
     @route("PUT /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[503, 507])
     async def put_calendar(
-        self, request: web.Request, name: RecordName, data: _CalendarBody
+        self, request: Request, name: RecordName, data: _CalendarBody
     ) -> JsonResponse[ChangedCalendarDocument]:
         """Create or replace a calendar. The change applies to later fires.
 
         200: The calendar, as changed.
         201: The new calendar."""
         # Large iCalendar files and public holidays take a while to read.
-        calendar, events, warnings = await asyncio.to_thread(self._validate_calendar, name, data)
-        unknown = [FieldErrorSchema(*each) for each in find_unknown_fields(Calendar, data, _READ_ONLY_FIELDS)]
-        review = CalendarReviewSchema(events, unknown + warnings or UNSET)
+        calendar, review = await asyncio.to_thread(self._validate_calendar, name, data)
         status = 200 if name in self._context.calendars else 201
         await self._catalog.calendars.put(name, calendar, by=author_of(request))
         return respond(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
     @route("DELETE /v1/calendars/{calendar}", Permission.EDIT_ALL, errors=[409, 503, 507])
-    async def delete_calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
+    async def delete_calendar(self, request: Request, name: RecordName) -> CalendarDocument:
         """Delete a calendar that no job names. Returns the calendar as it was."""
         calendar = self._require_calendar(name)
         await self._catalog.calendars.put(name, None, by=author_of(request))
@@ -132,11 +125,8 @@ class CalendarRoutes(ContextResource, tag="schedules"):
             raise HttpError(404, f"there is no calendar {name[:80]!r}")
         return calendar
 
-    def _validate_calendar(
-        self, name: str, data: dict[str, Any]
-    ) -> tuple[Calendar, CalendarEventsSchema | UnsetType, list[FieldErrorSchema]]:
-        """Return a calendar as it is stored, the events of its iCalendar file, and warnings about them. Raises
-        SpecError with every problem."""
+    def _validate_calendar(self, name: str, data: JsonObject) -> tuple[Calendar, CalendarReviewSchema]:
+        """Return a calendar as it is stored, with its events and warnings. Raises SpecError with every problem."""
         errors: list[tuple[str, str]] = []
         try:
             check_name(name)
@@ -144,20 +134,22 @@ class CalendarRoutes(ContextResource, tag="schedules"):
             errors.append(("name", str(error)))
         now = self._now()
         try:
-            calendar = _prepare(parse_document(Calendar, add_time_offsets(data)), now)
+            calendar = _parse_calendar(data, now)
         except SpecError as error:
             raise SpecError(errors + error.errors) from None
         if errors:
             raise SpecError(errors)
+        warnings = [FieldErrorSchema(*each) for each in find_unknown_fields(Calendar, data, _READ_ONLY_FIELDS)]
         if not calendar.icalendar:
-            return calendar, UNSET, []
-        events, warnings = summarize_events(calendar, now)
-        listed = [FieldErrorSchema("icalendar", message) for message in warnings]
-        return calendar, msgspec.convert(events, CalendarEventsSchema), listed
+            return calendar, CalendarReviewSchema(UNSET, warnings or UNSET)
+        events, messages = summarize_events(calendar, now)
+        warnings += [FieldErrorSchema("icalendar", message) for message in messages]
+        return calendar, CalendarReviewSchema(msgspec.convert(events, CalendarEventsSchema), warnings or UNSET)
 
 
-def _prepare(calendar: Calendar, now: TimeNs) -> Calendar:
+def _parse_calendar(data: JsonObject, now: TimeNs) -> Calendar:
     """Return a calendar as it is stored. Raises SpecError with every problem."""
+    calendar = parse_document(Calendar, add_time_offsets(data))
     errors: list[tuple[str, str]] = []
     while True:
         try:

@@ -1,28 +1,38 @@
-"""Filters lists of jobs, and sorts jobs into folders. A folder is computed from a property such as the owner."""
+"""Filters and searches jobs, and sorts them into folders. A folder is computed from a property such as the owner."""
 
 from __future__ import annotations
 
 import asyncio
+import heapq
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.context import ApiContext
-from dkronpy.api.base.describe import STRING, array_of, enum_of
+from dkronpy.api.base.describe import STRING, HttpHeader, JobDocument, array_of, enum_of
 from dkronpy.api.base.parameters import Deferred
-from dkronpy.api.base.query import InQuery, QueryEntries, QueryText, SwitchBoolean, choice, get_repeated
-from dkronpy.api.base.responses import invalid
+from dkronpy.api.base.query import (
+    InQuery,
+    QueryEntries,
+    QueryText,
+    SwitchBoolean,
+    choice,
+    get_repeated,
+    integer,
+    with_default,
+)
+from dkronpy.api.base.responses import JsonResponse, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of, unfinished_executions
-from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
 
 # ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.
 
@@ -50,18 +60,16 @@ def folders_by(by: str, names: Iterable[str]) -> FolderFunction:
     if (entry := _METADATA_PATTERN.fullmatch(by)) is not None:
         key = entry[1]
         return lambda job: (value,) if (value := job.metadata.get(key, "")) else ()
-    raise invalid(("by", f"must be name, {', '.join(_GROUPINGS)} or metadata[KEY], not {by[:40]!r}"))
+    raise invalid("by", f"must be name, {', '.join(_GROUPINGS)} or metadata[KEY], not {by[:40]!r}")
 
 
 def _prefix(name: str) -> str:
-    """Return the name up to its first `-` or `_`."""
     return _SEPARATOR_PATTERN.split(name, maxsplit=1)[0]
 
 
 # ---- Selects jobs by the filters of a query, for `/v1/jobs` and `/v1/folders`.
 
-_UNTRIGGERED: Final = "untriggered"
-_STATUSES: Final = {_UNTRIGGERED: JobStatus.UNTRIGGERED} | {str(status): status for status in JobStatus if status}
+_STATUSES: Final = {"untriggered": JobStatus.UNTRIGGERED} | {str(status): status for status in JobStatus if status}
 _Test = Callable[[Job], bool]
 
 
@@ -71,8 +79,7 @@ class JobFilters(msgspec.Struct):
     q: QueryText
     """Part of the name or of the display name."""
     search: QueryText
-    """Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not
-    matter."""
+    """Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case."""
     status: Annotated[str, choice(_STATUSES, enum_of("", *_STATUSES))]
     disabled: SwitchBoolean
     shadow: SwitchBoolean
@@ -94,7 +101,7 @@ class JobFilters(msgspec.Struct):
     tags: QueryEntries
     metadata: QueryEntries
 
-    def select(self, request: web.Request, context: ApiContext) -> list[Versioned[Job]]:
+    def select(self, request: Request, context: ApiContext) -> list[Versioned[Job]]:
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
         jobs = context.jobs(request)
         for test in (*self._definition_tests(), *self._state_tests(context)):
@@ -132,21 +139,24 @@ class JobFilters(msgspec.Struct):
         if self.flapping is not None:
             yield lambda job: state_of(mirror, job.name).is_flapping is self.flapping
         if self.running is not None:
-            running = {
-                name
-                for name in mirror.executions
-                if not all(run.is_waiting for run in unfinished_executions(mirror, name))
-            }
+            running = _jobs_with_execution(mirror, waiting=False)
             yield lambda job: (job.name in running) is self.running
         if self.waiting is not None:
-            waiting = {
-                name for name in mirror.executions if any(run.is_waiting for run in unfinished_executions(mirror, name))
-            }
+            waiting = _jobs_with_execution(mirror, waiting=True)
             yield lambda job: (job.name in waiting) is self.waiting
 
 
-# ---- GET /v1/folders: the folders, with the number of jobs in each.
+def _jobs_with_execution(mirror: Mirror, *, waiting: bool) -> set[str]:
+    executions = (execution for name in mirror.executions for execution in unfinished_executions(mirror, name))
+    return {execution.job for execution in executions if execution.is_waiting == waiting}
 
+
+# ---- GET /v1/folders and GET /v1/search.
+
+MAX_RESULTS: Final = 100
+_ResultLimit = Annotated[int, with_default(integer(1, MAX_RESULTS), 10)]
+_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "integer"})
+_SearchResults = Annotated[JsonResponse[list[JobDocument]], _MATCH_COUNT]
 _Groupings = Annotated[Sequence[str], InQuery(array_of(STRING, minItems=1), get=get_repeated)]
 
 
@@ -163,33 +173,52 @@ class FolderSchema(msgspec.Struct, frozen=True, gc=False):
     """How many others wait for a broken job."""
 
 
-class FolderRoutes(ContextResource, tag="jobs"):
+class JobSearchRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/folders", Permission.VIEW)
     async def list_folders(
-        self, request: web.Request, filters: Deferred[JobFilters], by: _Groupings = ("name",)
+        self, request: Request, filters: Deferred[JobFilters], by: _Groupings = ("name",)
     ) -> dict[str, list[FolderSchema]]:
         """The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
 
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
         200: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none."""
-        sorters = {grouping: folders_by(grouping, self._context.visibility(request).jobs) for grouping in by}
+        sorters = {grouping: folders_by(grouping, self._visibility_of(request).jobs) for grouping in by}
         jobs = [stored.value for stored in filters().select(request, self._context)]
-        mirror = self._mirror
-        sees = self._context.visibility(request).sees
-        broken = [job for job in jobs if job.name in mirror.outages]
-        blocked = [
-            job
-            for job in jobs
-            if job.name not in mirror.outages and any(map(sees, find_blocking_ancestors(mirror, job)))
-        ]
+        sees = self._visibility_of(request).sees
+        broken = [job for job in jobs if job.name in self._mirror.outages]
+        others = (job for job in jobs if job.name not in self._mirror.outages)
+        blocked = [job for job in others if any(map(sees, find_blocking_ancestors(self._mirror, job)))]
         folders: dict[str, list[FolderSchema]] = {}
         for grouping, sorter in sorters.items():
-            folders[grouping] = _describe_folders(
-                _count_jobs(jobs, sorter), _count_jobs(broken, sorter), _count_jobs(blocked, sorter)
-            )
+            counts = [_count_jobs(some, sorter) for some in (jobs, broken, blocked)]
+            folders[grouping] = _describe_folders(*counts)
             await asyncio.sleep(0)  # lets other tasks get a turn
         return folders
+
+    @route("GET /v1/search", Permission.VIEW, documented=("search", "limit"))
+    async def search_jobs(self, request: Request, limit: _ResultLimit, filters: JobFilters) -> _SearchResults:
+        """The jobs that fit some words best.
+
+        It finds the same jobs as `GET /v1/jobs?search=`. First come the jobs whose name or display name equals the
+        text, then the jobs where it begins with the text, then the jobs where it has all the words."""
+        words = filters.search.lower().split()
+        jobs = filters.select(request, self._context)
+        best = heapq.nsmallest(limit, jobs, key=lambda stored: _rank(stored.value, words))
+        body = await self._context.job_json.array(best, self._visibility_of(request))
+        return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
+
+
+def _rank(job: Job, words: Sequence[str]) -> int:
+    """Return 0 if the words are the job's name or display name, 1 if they begin it, 2 if they are in it, or else 3."""
+    title = job.displayname.lower()
+    as_name = "-".join(words)
+    as_title = " ".join(words)
+    if job.name == as_name or title == as_title:
+        return 0
+    if job.name.startswith(as_name) or title.startswith(as_title):
+        return 1
+    return 2 if all(word in job.name or word in title for word in words) else 3
 
 
 def _count_jobs(jobs: Iterable[Job], sorter: FolderFunction) -> Counter[str]:

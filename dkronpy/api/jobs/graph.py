@@ -1,5 +1,4 @@
-"""The routes of the dependency graph: which jobs run after which, and which parents have already met their
-condition."""
+"""The routes of the dependency graph: which jobs run after which, and which parents have met their condition."""
 
 from __future__ import annotations
 
@@ -7,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import Visibility
@@ -68,29 +67,24 @@ class GraphSchema(msgspec.Struct, frozen=True):
 
 class GraphRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/graph", Permission.VIEW)
-    async def get_graph(self, request: web.Request) -> GraphSchema:
-        """All jobs that have parents or dependents, and which parents have already met their condition. Sorted by
-        name."""
-        visibility = self._context.visibility(request)
-        jobs = (
-            name
-            for name, stored in visibility.jobs.items()
-            if stored.value.dependency is not None or self._visible_children(name, visibility)
-        )
-        return self._describe_graph(jobs, visibility)
+    async def get_graph(self, request: Request) -> GraphSchema:
+        """All jobs that have parents or dependents, by name, and which parents have already met their condition."""
+        visibility = self._visibility_of(request)
+        jobs = (stored.value for stored in visibility.jobs.values())
+        names = (job.name for job in jobs if job.dependency is not None or self._visible_children(job.name, visibility))
+        return self._describe_graph(names, visibility)
 
     @route("GET /v1/jobs/{job}/graph", Permission.VIEW)
-    async def get_job_graph(self, request: web.Request, name: JobName) -> GraphSchema:
+    async def get_job_graph(self, request: Request, name: JobName) -> GraphSchema:
         """The job, and all its direct and indirect parents and dependents. Sorted by name."""
         self._context.require_job(name)
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         jobs = visibility.jobs
         ancestors = _find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
         descendants = _find_reachable(name, lambda job: self._visible_children(job, visibility))
         return self._describe_graph((job for job in ancestors | descendants if job in jobs), visibility)
 
     def _visible_children(self, name: str, visibility: Visibility) -> set[str]:
-        """Return the job's dependents that the caller may see."""
         return self._mirror.dependents.get(name, set()) - visibility.hidden_relatives(name)
 
     def _describe_graph(self, names: Iterable[str], visibility: Visibility) -> GraphSchema:
@@ -98,29 +92,23 @@ class GraphRoutes(ContextResource, tag="jobs"):
         return GraphSchema([self._describe(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
     def _describe(self, job: Job, now: TimeNs, visibility: Visibility) -> GraphJobSchema:
-        mirror = self._mirror
         dependency = job.dependency
         state = state_of(self._mirror, job.name)
-        parents = () if dependency is None else dependency.parents
+        parents: list[GraphParentSchema] = []
+        for parent in () if dependency is None else dependency.parents:
+            met = describe_parent_runs(run for run in pending_parent_runs(job, state, now) if run.job == parent.job)
+            parents.append(GraphParentSchema(parent.job, parent.on, parent.job in self._mirror.jobs, met))
         return GraphJobSchema(
             name=job.name,
             status=state.status,
             disabled=job.disabled,
-            running=sum(1 for _ in unfinished_executions(mirror, job.name)),
-            parents=[
-                GraphParentSchema(
-                    parent.job,
-                    parent.on,
-                    parent.job in mirror.jobs,
-                    describe_parent_runs(run for run in pending_parent_runs(job, state, now) if run.job == parent.job),
-                )
-                for parent in parents
-            ],
+            running=sum(1 for _ in unfinished_executions(self._mirror, job.name)),
+            parents=parents,
             require=None if dependency is None else dependency.require,
             window=None if dependency is None else format_duration(dependency.window),
             children=sorted(self._visible_children(job.name, visibility)),
             shadow=job.shadow,
-            blocked_by=sorted(filter(visibility.sees, find_blocking_ancestors(mirror, job))),
+            blocked_by=sorted(filter(visibility.sees, find_blocking_ancestors(self._mirror, job))),
         )
 
 
@@ -136,8 +124,7 @@ def _find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> 
 
 
 def pending_parent_runs(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:
-    """Return the parents' runs that have met their condition within the window, while the job waits for other
-    parents."""
+    """Return the parents' runs that met their condition within the window, while the job waits for other parents."""
     dependency = job.dependency
     if dependency is None or dependency.needs_only_one_parent:
         return []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, STRING, JsonObject, object_of
@@ -22,12 +22,9 @@ from dkronpy.core.values.fields import check_group_name
 from dkronpy.core.values.scalars import as_int
 
 MAX_SLOTS: Final = 100_000
-_DEFAULT_GROUP: Final = ConcurrencyGroup()
 _GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
 _MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_SLOTS, "default": 1}
 _GroupBody = Annotated[JsonObject, InBody(object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA))]
-
-
 _Runs = dict[tuple[str, int], Execution]
 """One execution of each run, by the job's name and the run's id."""
 
@@ -67,23 +64,23 @@ class ConcurrencyGroupSchema(msgspec.Struct, frozen=True):
 
 class GroupRoutes(ContextResource, tag="groups"):
     @route("GET /v1/groups", Permission.SIGN_IN)
-    async def groups(self, request: web.Request) -> list[ConcurrencyGroupSchema]:
+    async def groups(self, request: Request) -> list[ConcurrencyGroupSchema]:
         """All concurrency groups that are defined or that jobs name. Sorted by name."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         runs = self._find_runs()
         return [self._describe(name, visibility, *runs) for name in sorted(self._visible_names(visibility))]
 
     @route("GET /v1/groups/{group}", Permission.SIGN_IN)
-    async def group(self, request: web.Request, name: _GroupName) -> ConcurrencyGroupSchema:
+    async def group(self, request: Request, name: _GroupName) -> ConcurrencyGroupSchema:
         """A concurrency group, the runs that hold its places, and those that wait."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         if name not in self._visible_names(visibility):
             raise _no_group(name)
         return self._describe(name, visibility, *self._find_runs())
 
     @route("PUT /v1/groups/{group}", Permission.EDIT_ALL, errors=[409, 503, 507])
     async def define_group(
-        self, request: web.Request, name: _GroupName, body: _GroupBody, take: TakeFlag
+        self, request: Request, name: _GroupName, body: _GroupBody, take: TakeFlag
     ) -> JsonResponse[ConcurrencyGroupSchema]:
         """Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the
         places that they hold.
@@ -94,25 +91,25 @@ class GroupRoutes(ContextResource, tag="groups"):
         reject_synonyms(body, ("max",))
         parse_field("name", check_group_name, name)
         if body.get("name") not in (None, name):
-            raise invalid(("name", f"must be {name!r}, as in the path"))
+            raise invalid("name", f"must be {name!r}, as in the path")
         slots = validate_count("max", as_int(body.get("max", 1)), MAX_SLOTS)
         description = parse_field("description", parse_note, body.get("description"))
         created = await self._catalog.groups.define(name, slots, description, by=author_of(request), take=take)
-        shape = self._describe(name, self._context.visibility(request), *self._find_runs())
-        return respond(request, shape, status=201 if created else 200)
+        group = self._describe(name, self._visibility_of(request), *self._find_runs())
+        return respond(request, group, status=201 if created else 200)
 
     @route("DELETE /v1/groups/{group}", Permission.EDIT_ALL, errors=[409, 503, 507])
-    async def undefine_group(self, request: web.Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupSchema:
+    async def undefine_group(self, request: Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupSchema:
         """Delete a concurrency group. If jobs still name it, it allows one run. Returns the group as it was."""
-        shape = self._describe(name, self._context.visibility(request), *self._find_runs())
+        group = self._describe(name, self._visibility_of(request), *self._find_runs())
         if not await self._catalog.groups.undefine(name, by=author_of(request), take=take):
             raise _no_group(name)
-        return shape
+        return group
 
     def _visible_names(self, visibility: Visibility) -> set[str]:
         """Return the names of the groups that are defined for the caller's use, or that a visible job names."""
-        surroundings = self._context.scope_of(visibility)
-        return {*filter(surroundings.sees_group, self._mirror.concurrency_groups), *surroundings.named_groups}
+        scope = self._context.scope_of(visibility)
+        return {*filter(scope.sees_group, self._mirror.concurrency_groups), *scope.named_groups}
 
     def _find_runs(self) -> tuple[dict[str, _Runs], dict[str, _Runs]]:
         """Return the runs that hold a slot and the runs that wait for a slot, by concurrency group."""
@@ -131,7 +128,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         self, name: str, visibility: Visibility, holding: dict[str, _Runs], waiting: dict[str, _Runs]
     ) -> ConcurrencyGroupSchema:
         found = self._mirror.concurrency_groups.get(name)
-        group = _DEFAULT_GROUP if found is None else found.value
+        group = ConcurrencyGroup() if found is None else found.value
         running = holding.get(name, {})
         queued = waiting.get(name, {})
         return ConcurrencyGroupSchema(

@@ -12,8 +12,7 @@ from dkronpy.core.planner.placement.targeting import CandidateNodes
 
 
 def candidates_of(services: Services) -> CandidateNodes:
-    """Return the nodes to pick from. Only the leader knows which are connected, so all live nodes count as
-    connected."""
+    """Return the nodes to pick from. Only the leader knows which are connected, so all live nodes count as such."""
     members = services.cluster.members()
     return CandidateNodes(members, services.mirror.drains, [member.name for member in members if member.is_alive])
 

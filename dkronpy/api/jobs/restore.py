@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Annotated, Final, cast
 
 from aiohttp import BodyPartReader, web
@@ -46,8 +46,7 @@ log = logging.getLogger(__name__)
 
 
 class JobBackup:
-    """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items. For `members`, see
-    `validate_job`."""
+    """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items."""
 
     def __init__(
         self, items: Iterable[object], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple
@@ -94,31 +93,24 @@ class JobBackup:
 
     def require_all(self) -> None:
         """Raise an error if a job is invalid, or is defined by a job directory."""
-        if errors := [*self._errors()]:
+        errors: list[tuple[str, str]] = []
+        for name, error in self.refused:
+            if isinstance(error, SpecError):
+                errors += [(f"{name}.{field}" if field else name, message) for field, message in error.errors]
+        if errors:
             raise SpecError(errors[:MAX_ERRORS])
         if self.refused:
             raise self.refused[0][1]
 
-    def _errors(self) -> Iterator[tuple[str, str]]:
-        for name, error in self.refused:
-            for field, message in error.errors if isinstance(error, SpecError) else ():
-                yield f"{name}.{field}" if field else name, message
-
     async def store(self, writer: JobRecordWriter, *, by: str, since: Mapping[str, int]) -> None:
         """Write the jobs, parents before their dependents. `since` has that argument of `writer.put` for each job."""
+
+        async def put(name: str) -> None:
+            keep = name in self._keep_shadow
+            await writer.put(self.jobs[name], by=by, state=self.counters[name], since=since.get(name), keep_shadow=keep)
+
         for names in self._batches:
-            await asyncio.gather(
-                *(
-                    writer.put(
-                        self.jobs[name],
-                        by=by,
-                        state=self.counters[name],
-                        since=since.get(name),
-                        keep_shadow=name in self._keep_shadow,
-                    )
-                    for name in names
-                )
-            )
+            await asyncio.gather(*map(put, names))
 
 
 # ---- The route.
@@ -141,7 +133,7 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         200: A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`."""
         items = decode(upload)
         if not isinstance(items, list):
-            raise invalid(("", "a backup is a JSON list of jobs"))
+            raise invalid("", "a backup is a JSON list of jobs")
         backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
         if atomic or not backup.jobs:
             backup.require_all()
@@ -183,8 +175,7 @@ class RestoreRoutes(ContextResource, tag="jobs"):
 
 
 def _format_success(name: str, lacks: Sequence[str]) -> str:
-    """Return a stored job's item. Warnings are opt-in, because Dkron's scripts read the rest of the item as the
-    name."""
+    """Return a stored job's item. Warnings are opt-in, because Dkron's scripts take the item's rest for the name."""
     return f"success create {name}" + (f" (warning: {'; '.join(lacks)})" if lacks else "")
 
 
@@ -200,7 +191,7 @@ async def _read_upload(request: web.Request) -> bytes:
                 return await _read_part(part)
     except (ValueError, web.HTTPBadRequest, HttpProcessingError) as error:
         raise HttpError(400, f"the form can't be read: {' '.join(str(error).split())[:300]}") from None
-    raise invalid(("file", "is missing: send the backup as the form's field 'file', or as the body"))
+    raise invalid("file", "is missing: send the backup as the form's field 'file', or as the body")
 
 
 async def _read_part(part: BodyPartReader) -> bytes:

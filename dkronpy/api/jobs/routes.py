@@ -9,9 +9,10 @@ from typing import Annotated, Any, Final
 from urllib.parse import quote
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
+from dkronpy.api.base.context import CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER, cooperatively
@@ -29,7 +30,6 @@ from dkronpy.api.base.requests import (
 from dkronpy.api.base.responses import CountedList, FieldErrorSchema, JsonResponse, encode, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
-from dkronpy.api.base.scope import CallerScope
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings
 from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, has_shadow_field, name_in, validate_job
@@ -54,6 +54,7 @@ _RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
 _STATE_SORTS: Final = ("status", "success_count", "error_count", "last_success", "last_error")
 _SORTS: Final = ("id", "name", *_DEFINITION_SORTS, *_STATE_SORTS, "next")
+_Warnings = Sequence[tuple[str, str]]
 
 _BODY_DOC: Final = Doc(
     "The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings, "
@@ -65,8 +66,10 @@ _RunOnCreate = Annotated[TextFlag, Alias("runoncreate"), Doc("Run the job as soo
 _EXTRA_FIELDS: Final = {"run": schema_ref("Run"), "warnings": schema_ref("Warnings")}
 _WRITTEN_DOC: Final = Doc("The stored job, with any warnings; with `runoncreate` also the group of its run.")
 _LOCATION: Final = HttpHeader("Location", required=True)
-_WrittenJob = Annotated[web.Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
-_TriggeredJob = Annotated[web.Response, extended_json("Job", "run", **_EXTRA_FIELDS), HttpHeader("Location")]
+_WrittenJob = Annotated[Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
+_TriggeredJob = Annotated[Response, extended_json("Job", "run", **_EXTRA_FIELDS), HttpHeader("Location")]
+_TriggerBody = Annotated[JsonObject, InBody(TriggerSpec)]
+_edit_route: Final = partial(route, permission=Permission.EDIT, errors=[409], headers=PRECONDITIONS)
 
 
 class _JobPage(msgspec.Struct, kw_only=True):
@@ -78,80 +81,70 @@ class _JobPage(msgspec.Struct, kw_only=True):
     """The slice ends before this job."""
 
 
+class _JobListQuery(JobFilters):
+    by: OptionalText
+    folder: OptionalText
+    page: Deferred[_JobPage]
+
+
 class JobRoutes(ContextResource, tag="jobs"):
-    def _replay_run(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
+    def _replay_run(self, request: Request, replayed: IdempotentRequest) -> Response:
         return self._respond_run(request, self._replayed_job(request, replayed), int(replayed.id))
 
-    def _replay_write(self, request: web.Request, replayed: IdempotentRequest, status: int = 200) -> web.Response:
+    def _replay_write(self, request: Request, replayed: IdempotentRequest, status: int = 200) -> Response:
         group = int(replayed.id) if replayed.id else None
         written = JobWriteResult(self._replayed_job(request, replayed), replayed.created, group)
         return self._respond(request, written, status=201 if replayed.created else status)
 
-    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
-        return self._replay_write(request, replayed, status=201)
-
     @route("GET /v1/jobs/{job}", Permission.VIEW)
-    async def get_job(self, request: web.Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
+    async def get_job(self, request: Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
         """A job."""
         return respond_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
 
     @route("GET /v1/jobs", Permission.VIEW)
-    async def list_jobs(
-        self,
-        request: web.Request,
-        filters: Deferred[JobFilters],
-        by: OptionalText,
-        folder: OptionalText,
-        page: Deferred[_JobPage],
-    ) -> CountedList[JobDocument]:
+    async def list_jobs(self, request: Request, read_query: Deferred[_JobListQuery]) -> CountedList[JobDocument]:
         """All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
 
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
         folder: With `by`: only jobs in this folder. If empty, jobs that are in none."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         # The unfiltered list is cached as a whole.
         if "?" not in request.raw_path:
             headers = {"X-Total-Count": str(len(visibility.jobs))}
             return respond_bytes(request, await self._context.job_json.all(visibility), headers=headers)
-        jobs = filters().select(request, self._context)
-        if by is not None or folder is not None:
-            folders = folders_by(by or "", visibility.jobs)
-            jobs = [stored for stored in jobs if (folder or "") in (folders(stored.value) or ("",))]
-        body = await self._context.job_json.array(await self._sort_and_slice(jobs, page()), visibility)
+        query = read_query()
+        jobs = query.select(request, self._context)
+        if query.by is not None or query.folder is not None:
+            folders = folders_by(query.by or "", visibility.jobs)
+            jobs = [stored for stored in jobs if (query.folder or "") in (folders(stored.value) or ("",))]
+        body = await self._context.job_json.array(await self._sort_and_slice(jobs, query.page()), visibility)
         return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
-    @route("POST /v1/jobs", Permission.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_replay_creation)
-    async def create_job(self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
+    @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
+    async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
         Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
         in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
-    @route(
-        "PATCH /v1/jobs",
-        Permission.EDIT,
-        errors=[409],
-        headers=PRECONDITIONS,
-        replay=_replay_write,
-        documented=["take"],
-    )
+    @_edit_route("PATCH /v1/jobs", replay=_replay_write, documented=["take"])
     async def patch_named_job(
-        self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
+        self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
         """Merge the body into the job that it names (RFC 7396), or create the job.
 
         201: The job is new."""
         data, notes = _decode_job(body or b"{}")
         name = name_in(data)
-        if name is None or name not in self._context.visibility(request).jobs:
+        if name is None or name not in self._visibility_of(request).jobs:
             return await self._put(request, data, notes, status=201, take=take, run=run)
         return await self._patch(request, name, data, notes, take=take)
 
-    @route("PUT /v1/jobs/{job}", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
+    @_edit_route("PUT /v1/jobs/{job}", replay=_replay_write)
     async def replace_job(
-        self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
+        self, request: Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
         """Create or replace the job. The body must not contain another name.
 
@@ -160,12 +153,12 @@ class JobRoutes(ContextResource, tag="jobs"):
         _check_same_name(data, name)
         return await self._put(request, {**data, "name": name}, notes, status=200, take=take, run=run)
 
-    @route("PATCH /v1/jobs/{job}", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
-    async def patch_job(self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
+    @_edit_route("PATCH /v1/jobs/{job}", replay=_replay_write)
+    async def patch_job(self, request: Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
         """Merge the body into the job (RFC 7396). null resets a field to its default."""
         return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
-    async def _patch(self, request: web.Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
+    async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
         _check_same_name(data, name)
         expect = expected_revision(request, self._context.require_job(name).revision)
         amended = Notes()
@@ -177,31 +170,31 @@ class JobRoutes(ContextResource, tag="jobs"):
         written = await self._catalog.jobs.change(name, change, by=author_of(request), expect=expect, take=take)
         return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
 
-    @route("DELETE /v1/jobs/{job}", Permission.EDIT, errors=[409, 503, 507], headers=PRECONDITIONS)
-    async def delete_job(self, request: web.Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
+    @_edit_route("DELETE /v1/jobs/{job}", errors=[409, 503, 507])
+    async def delete_job(self, request: Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
         """Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted.
         Returns the deleted job."""
         stored = self._context.require_job(name)
         body = self._context.job_body(request, stored)
         expect = expected_revision(request, stored.revision)
-        sees = self._context.visibility(request).sees
+        sees = self._visibility_of(request).sees
         await self._catalog.jobs.delete(name, by=author_of(request), expect=expect, take=take, can_see=sees)
         return respond_bytes(request, body)
 
-    @route("POST /v1/jobs/{job}/toggle", Permission.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
-    async def toggle_job(self, request: web.Request, name: JobName) -> _WrittenJob:
+    @_edit_route("POST /v1/jobs/{job}/toggle", replay=_replay_write)
+    async def toggle_job(self, request: Request, name: JobName) -> _WrittenJob:
         """Disable an enabled job, or enable a disabled one."""
         expect = expected_revision(request, self._context.require_job(name).revision)
-        written = await self._catalog.jobs.change(
-            name, lambda job: require_writable(request, job, _toggle(job)), by=author_of(request), expect=expect
-        )
+
+        def toggle(job: Job) -> Job:
+            return require_writable(request, job, msgspec.structs.replace(job, disabled=not job.disabled))
+
+        written = await self._catalog.jobs.change(name, toggle, by=author_of(request), expect=expect)
         return self._respond(request, written, status=200)
 
     @route("POST /v1/jobs/{job}", Permission.RUN, replay=_replay_run, operation_id="runJobShort")
     @route("POST /v1/jobs/{job}/run", Permission.RUN, replay=_replay_run)
-    async def run_job(
-        self, request: web.Request, stored: ExistingJob, data: Annotated[JsonObject, InBody(TriggerSpec)]
-    ) -> _TriggeredJob:
+    async def run_job(self, request: Request, stored: ExistingJob, data: _TriggerBody) -> _TriggeredJob:
         """Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
 
         at: When to run; default: now. Pauses, exclusions, `disabled` and `catchup` affect a run at a later time like a
@@ -209,41 +202,36 @@ class JobRoutes(ContextResource, tag="jobs"):
         type: Free text, such as `deploy`.
         parameters: Values of the job's parameters, as strings or as JSON values of their types.
         env: Added to the run's environment; at most 64,000 bytes.
-        200: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a
-            leader."""
+        200: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader."""
         name = stored.value.name
         spec = parse_trigger(add_time_offsets({**data, "timezone": stored.value.timezone}))
-        author = author_of(request)
         usable = self._context.usable_secrets(request)
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)
-            return to_trigger(spec, job.parameters, now=now, by=author, usable_secrets=usable)
+            return to_trigger(spec, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
 
         group = await self._catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
-        return self._respond_run(
-            request, self._mirror.jobs.get(name, stored), group, find_unknown_fields(TriggerSpec, data)
-        )
+        warnings = find_unknown_fields(TriggerSpec, data)
+        return self._respond_run(request, self._mirror.jobs.get(name, stored), group, warnings)
 
-    def _respond_run(
-        self, request: web.Request, stored: Versioned[Job], group: int, warnings: Sequence[tuple[str, str]] = ()
-    ) -> web.Response:
-        body = _with_warnings(_with_run(self._context.job_body(request, stored), group), warnings)
+    def _respond_run(self, request: Request, stored: Versioned[Job], group: int, warnings: _Warnings = ()) -> Response:
+        body = _extend_job_json(self._context.job_body(request, stored), group, warnings)
         return respond_bytes(request, body, headers={"Location": request.path})
 
-    def _replayed_job(self, request: web.Request, replayed: IdempotentRequest) -> Versioned[Job]:
+    def _replayed_job(self, request: Request, replayed: IdempotentRequest) -> Versioned[Job]:
         """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
-        stored = self._context.visibility(request).jobs.get(replayed.job)
+        stored = self._visibility_of(request).jobs.get(replayed.job)
         if stored is None:
             raise result_gone(f"job {replayed.job!r}")
         return stored
 
     async def _put(
-        self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int, take: bool, run: bool
-    ) -> web.Response:
+        self, request: Request, data: JsonObject, notes: Notes, *, status: int, take: bool, run: bool
+    ) -> Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         scope = self._context.scope_of(visibility)
         stored = visibility.jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
@@ -267,7 +255,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         warnings = _collect_warnings(written, data, notes + amended)
         return self._respond(request, written, status=201 if written.created else status, warnings=warnings)
 
-    async def _restore_secrets(self, request: web.Request, data: dict[str, Any]) -> dict[str, Any]:
+    async def _restore_secrets(self, request: Request, data: dict[str, Any]) -> dict[str, Any]:
         """Replace the placeholders of secret options by their values, each from the job's newest version that has the
         value and that the caller may edit. So users can bring back an earlier version, also of a deleted job."""
         try:
@@ -279,9 +267,7 @@ class JobRoutes(ContextResource, tag="jobs"):
                 data = restore_hidden_options(data, edit.job)
         return data
 
-    def _validate(
-        self, request: web.Request, scope: CallerScope, data: dict[str, Any], old: Job | None
-    ) -> tuple[Job, Notes]:
+    def _validate(self, request: Request, scope: CallerScope, data: JsonObject, old: Job | None) -> tuple[Job, Notes]:
         """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
         validate = partial(
             validate_job,
@@ -290,7 +276,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             calendars=self._context.calendars,
             channels=scope.possible_channels(self._context.channels),
             secrets=self._context.usable_secrets(request),
-            parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
+            parents=lambda job: parent_errors(self._mirror, job, self._visibility_of(request).sees_parent),
             members=self._cluster.members,
         )
         notes = Notes()
@@ -305,15 +291,11 @@ class JobRoutes(ContextResource, tag="jobs"):
         raise_refusals(scope.refusals(old, job))
         return job, notes
 
-    def _respond(
-        self, request: web.Request, written: JobWriteResult, *, status: int, warnings: Sequence[tuple[str, str]] = ()
-    ) -> web.Response:
+    def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
-        body = self._context.job_body(request, stored)
-        if written.group is not None:
-            body = _with_run(body, written.group)
-        body = _with_warnings(body, [*warnings, *refusal_warnings(self._services)(stored.value)])
+        warnings = [*warnings, *refusal_warnings(self._services)(stored.value)]
+        body = _extend_job_json(self._context.job_body(request, stored), written.group, warnings)
         name = stored.value.name
         headers = {"Location": f"/v1/jobs/{name if name.isascii() else quote(name)}", "ETag": etag(stored.revision)}
         return respond_bytes(request, body, status=status, headers=headers)
@@ -336,13 +318,13 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
-def _toggle(job: Job) -> Job:
-    return msgspec.structs.replace(job, disabled=not job.disabled)
-
-
-def _with_run(body: bytes, group: int) -> bytes:
-    """Add the triggered run to a job's JSON."""
-    return b'%b,"run":%b}' % (body[:-1], encode(describe_run(group)))
+def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:
+    """Add the triggered run and the warnings, if there are any, to a job's cached JSON without decoding it."""
+    if group is not None:
+        body = b'%b,"run":%b}' % (body[:-1], encode(describe_run(group)))
+    if warnings:
+        body = b'%b,"warnings":%b}' % (body[:-1], encode([FieldErrorSchema(*each) for each in warnings]))
+    return body
 
 
 def _decode_job(raw: bytes) -> tuple[dict[str, Any], Notes]:
@@ -355,20 +337,10 @@ def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Note
     """Return the warnings about a request's `data` and the job that it has become. An unknown field gets only one."""
     unknown = find_unknown_fields(Job, data, _RESPONSE_FIELDS)
     fields = dict(unknown)
-    return [
-        *unknown,
-        *[note for note in notes if note[0] not in fields][:MAX_REPORTED_FIELDS],
-        *find_warnings(written.job.value),
-    ]
-
-
-def _with_warnings(body: bytes, warnings: Sequence[tuple[str, str]]) -> bytes:
-    """Add warnings to a job's JSON if there are any."""
-    if not warnings:
-        return body
-    return b'%b,"warnings":%b}' % (body[:-1], msgspec.json.encode([FieldErrorSchema(*each) for each in warnings]))
+    amendments = [(field, message) for field, message in notes if field not in fields]
+    return [*unknown, *amendments[:MAX_REPORTED_FIELDS], *find_warnings(written.job.value)]
 
 
 def _check_same_name(data: dict[str, Any], name: str) -> None:
     if data.get("name") is not None and name_in(data) != name:
-        raise invalid(("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one"))
+        raise invalid("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one")

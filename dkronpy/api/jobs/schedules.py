@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.base.access import Visibility
@@ -35,7 +35,7 @@ from dkronpy.core.schedule.mistakes import find_schedule_mistakes
 from dkronpy.core.schedule.preview import ClockChangeEffect
 from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Text, parse_document
+from dkronpy.core.values.fields import SpecError, Text, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import state_of
@@ -85,17 +85,22 @@ class _PreviewName(Document, frozen=True, gc=False):
 
 
 class ScheduleRoutes(ContextResource, tag="schedules"):
+    @route("GET /v1/zones", Permission.VIEW, tag="jobs")
+    async def list_zones(self, request: Request) -> dict[str, str]:
+        """The IANA time zones of all jobs that have one of their own, by job."""
+        jobs = self._visibility_of(request).jobs
+        return {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
+
     @route("GET /v1/jobs/{job}/next", Permission.VIEW)
-    async def next_fires(self, request: web.Request, stored: ExistingJob, count: FireCount) -> FiresSchema:
+    async def next_fires(self, request: Request, stored: ExistingJob, count: FireCount) -> FiresSchema:
         """The job's next fires. A disabled, expired or dependent job has none."""
         job = stored.value
         if job.dependency is not None:
             return FiresSchema(describe_schedule(job), UNSET, [])
-        early = early_fires(state_of(self._mirror, job.name))
-        return self._fires(job, count, early)
+        return self._fires(job, count, early_fires(state_of(self._mirror, job.name)))
 
     @route("POST /v1/schedule/preview", Permission.SIGN_IN)
-    async def preview_schedule(self, request: web.Request, body: _PreviewBody) -> FiresSchema:
+    async def preview_schedule(self, request: Request, body: _PreviewBody) -> FiresSchema:
         """The next fires of any schedule, without creating a job.
 
         body: The fields of a job that say when it fires.
@@ -106,14 +111,16 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         name = parse_document(_PreviewName, body).name
         job = msgspec.structs.replace(parse_document(Job, add_time_offsets({**timing, "name": "preview"})), name=name)
         if not job.schedule and not job.schedules:
-            raise invalid(("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *"))
+            raise invalid("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *")
         fires = self._fires(job, count)
         warnings = [FieldErrorSchema(*mistake) for mistake in find_schedule_mistakes(job)]
         return msgspec.structs.replace(fires, warnings=warnings or UNSET)
 
     def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresSchema:
-        """Return the job's schedule in words, its (first) time zone and its next fires. Raises HttpError 400."""
-        schedule = _compile_schedule(job)
+        """Return the job's schedule in words, its (first) time zone and its next fires. Raises SpecError."""
+        schedule, errors = validate_timing(job)
+        if errors:
+            raise SpecError(errors)
         fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
         return FiresSchema(describe_schedule(job), schedule.zone.name, fires)
 
@@ -142,14 +149,6 @@ def describe_schedule(job: Job) -> str:
     if job.spread:
         words[-1] += f"; delayed by a fixed part of {format_duration(job.spread)}, derived from the job's name"
     return "; and ".join(words)
-
-
-def _compile_schedule(job: Job) -> Schedule:
-    """Return the job's schedule. Raises HttpError 400 with every problem in it."""
-    schedule, errors = validate_timing(job)
-    if errors:
-        raise invalid(*errors)
-    return schedule
 
 
 # ---- Finds the next fires of the jobs that are due soonest.
@@ -247,7 +246,7 @@ class HeatmapSchema(msgspec.Struct, frozen=True):
 class HeatmapRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/schedule/heatmap", Permission.VIEW)
     async def heatmap(
-        self, request: web.Request, minutes: _Minutes, start: QueryTime, jobs: FalseByDefault
+        self, request: Request, minutes: _Minutes, start: QueryTime, jobs: FalseByDefault
     ) -> HeatmapSchema:
         """The number of fires in each minute, in total, by node tag and by job.
 
@@ -292,15 +291,3 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
             for row in rows:
                 row[(fire - start) // MINUTE] += count
         return None if first is None else JobLoadSchema(job.name, names, total, format_rfc3339(first))
-
-
-# ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
-
-
-class ZoneRoutes(ContextResource, tag="jobs"):
-    @route("GET /v1/zones", Permission.VIEW)
-    async def list_zones(self, request: web.Request) -> dict[str, str]:
-        """The IANA time zones of all jobs that have one of their own, by job."""
-        jobs = self._context.visibility(request).jobs
-        zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
-        return zones

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 from pydantic import AfterValidator, Field
 
@@ -23,14 +23,13 @@ from dkronpy.core.values.fields import Text, check_env_value
 from dkronpy.runner.secret_values import MIN_MASKED_CHARS
 
 MAX_SECRET_CHARS: Final = 20_000
+_SecretValue = Annotated[str, Field(min_length=1, max_length=MAX_SECRET_CHARS), AfterValidator(check_env_value)]
 
 
 class _SecretRequest(Document, frozen=True, gc=False):
     """The body of a request that writes a secret. A field that is None keeps its stored value."""
 
-    value: Annotated[str, Field(min_length=1, max_length=MAX_SECRET_CHARS), AfterValidator(check_env_value)] | None = (
-        None
-    )
+    value: _SecretValue | None = None
     """A new secret needs it."""
     description: Text | None = None
 
@@ -51,7 +50,7 @@ class SecretSchema(msgspec.Struct, frozen=True):
     """Only after a write."""
 
 
-def check_secret_access(request: web.Request, name: str, permission: Permission) -> None:
+def check_secret_access(request: Request, name: str, permission: Permission) -> None:
     """Raise HttpError 403 unless the caller's roles cover a secret of this name."""
     if not caller(request).access.allows(permission, name):
         fix = "it must match the field jobs of one of them, which GET /v1/whoami lists"
@@ -60,18 +59,15 @@ def check_secret_access(request: web.Request, name: str, permission: Permission)
 
 class SecretRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/secrets", Permission.EDIT)
-    async def secrets(self, request: web.Request) -> list[SecretSchema]:
+    async def secrets(self, request: Request) -> list[SecretSchema]:
         """The secrets that your roles cover, by name, without their values."""
         users = self._catalog.secrets.jobs_by_secret()
-        usable = self._context.usable_secrets(request)
-        return [
-            self._describe(request, name, self._mirror.secrets[name].value, users.get(name, ()))
-            for name in sorted(usable)
-        ]
+        names = sorted(self._context.usable_secrets(request))
+        return [self._describe(request, name, self._mirror.secrets[name].value, users.get(name, ())) for name in names]
 
     @route("PUT /v1/secrets/{secret}", Permission.EDIT, errors=[503, 507], headers=[IF_NONE_MATCH])
     async def put_secret(
-        self, request: web.Request, name: ValidRecordName, read_secret: _SecretBody
+        self, request: Request, name: ValidRecordName, read_secret: _SecretBody
     ) -> JsonResponse[SecretSchema]:
         """Create or change a secret.
 
@@ -83,27 +79,25 @@ class SecretRoutes(ContextResource, tag="jobs"):
         check_secret_access(request, name, Permission.EDIT)
         body = await read_secret()
         create = request.headers.get("If-None-Match") == "*"
-        old, new = await self._catalog.secrets.put(
-            name, body.value, body.description, by=author_of(request), create=create
-        )
-        shape = self._describe(request, name, new, self._catalog.secrets.jobs_by_secret().get(name, ()))
+        author = author_of(request)
+        old, new = await self._catalog.secrets.put(name, body.value, body.description, by=author, create=create)
+        secret = self._describe(request, name, new, self._catalog.secrets.jobs_by_secret().get(name, ()))
         if body.value is not None and len(body.value) < MIN_MASKED_CHARS:
             what = f"has fewer than {MIN_MASKED_CHARS} characters, so it is not masked in the output of jobs"
-            shape = msgspec.structs.replace(shape, warnings=[FieldErrorSchema("value", what)])
-        return respond(request, shape, status=201 if old is None else 200)
+            secret = msgspec.structs.replace(secret, warnings=[FieldErrorSchema("value", what)])
+        return respond(request, secret, status=201 if old is None else 200)
 
     @route("DELETE /v1/secrets/{secret}", Permission.EDIT, errors=[409, 503, 507])
-    async def delete_secret(self, request: web.Request, name: RecordName) -> SecretSchema:
+    async def delete_secret(self, request: Request, name: RecordName) -> SecretSchema:
         """Delete a secret that no job uses. Returns the secret as it was."""
         old = None
         if name in self._context.usable_secrets(request):
-            old = await self._catalog.secrets.delete(
-                name, by=author_of(request), can_see=self._context.visibility(request).sees
-            )
+            sees = self._visibility_of(request).sees
+            old = await self._catalog.secrets.delete(name, by=author_of(request), can_see=sees)
         if old is None:
             raise HttpError(404, unknown_secret_message(name))
         return self._describe(request, name, old, ())
 
-    def _describe(self, request: web.Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretSchema:
-        jobs = tuple(filter(self._context.visibility(request).sees, users))
+    def _describe(self, request: Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretSchema:
+        jobs = tuple(filter(self._visibility_of(request).sees, users))
         return SecretSchema(name, record.description, time_or_null(record.since), record.by, jobs)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from operator import attrgetter
 from typing import Any, Final, cast
 
 import msgspec
@@ -54,6 +55,8 @@ MIN_MEMORY_BYTES: Final = 1 << 20
 _OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
 """The releases that would ignore the field `shadow` and the newer options of executors, and run the job anyway."""
 _PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
+_KnownNames = Container[str] | None
+_schedule_fields: Final = attrgetter("schedule", "schedules", "timezone")
 
 
 def validate_job(
@@ -61,9 +64,9 @@ def validate_job(
     *,
     now: TimeNs,
     old: Job | None = None,
-    calendars: Container[str] | None = None,
-    channels: Container[str] | None = None,
-    secrets: Container[str] | None = None,
+    calendars: _KnownNames = None,
+    channels: _KnownNames = None,
+    secrets: _KnownNames = None,
     parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
     members: Callable[[], Iterable[Member]] = tuple,
     restoring: bool = False,
@@ -78,8 +81,7 @@ def validate_job(
 
     With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
     only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
-    a backup or import, whatever Dkron could store is accepted, even if its runs will fail, except an unknown
-    executor."""
+    a backup or import, whatever Dkron could store is accepted, even if its runs will fail, but no unknown executor."""
     tolerant = dkron_notes is not None
     amendments = list[tuple[str, str]]()
     if (restoring or tolerant) and isinstance(data, dict):
@@ -99,9 +101,8 @@ def validate_job(
             yield "schedule", f"{job.schedule!r} is in the past: write a future time"
         yield from _reference_errors(job, calendars, channels)
         if secrets is not None:
-            yield from (
-                (field, unknown_secret_message(name)) for field, name in find_job_secrets(job) if name not in secrets
-            )
+            used = find_job_secrets(job)
+            yield from ((field, unknown_secret_message(name)) for field, name in used if name not in secrets)
         if job.parents:
             yield from ((error.field, str(error)) for error in parents(job))
         for field, feature in _newly_used_features(job, old, restoring=restoring):
@@ -215,26 +216,19 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
         warnings += [("executor_config.env", message) for message in find_env_mistakes(env)]
     limit = config.get("mem_limit") if types.get("mem_limit") is OptionType.SIZE else None
     if limit and 0 < parse_bytes(limit) < MIN_MEMORY_BYTES:
-        message = (
-            f"{limit} is less than most programs need, and a run that uses more is killed: write a size such as 512MB"
-        )
-        warnings.append(("executor_config.mem_limit", message))
+        problem = f"{limit} is less than most programs need, and a run that uses more is killed"
+        warnings.append(("executor_config.mem_limit", f"{problem}: write a size such as 512MB"))
     if character := find_lookalike_char(command):
         plain = _PLAIN_CHARACTERS.get(character, "blanks")
         message = f"contains {character!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
-    if (
-        job.executor == SHELL_DESCRIPTION.name
-        and not parse_boolean(config.get("shell") or "false")
-        and (syntax := find_shell_syntax(command))
-    ):
+    runs_without_shell = job.executor == SHELL_DESCRIPTION.name and not parse_boolean(config.get("shell") or "false")
+    if runs_without_shell and (syntax := find_shell_syntax(command)):
         warnings.append(("executor_config.command", shell_syntax_warning(syntax)))
     return warnings + command_warnings(job.executor, config)
 
 
-def _reference_errors(
-    job: Job, calendars: Container[str] | None, channels: Container[str] | None
-) -> Iterator[tuple[str, str]]:
+def _reference_errors(job: Job, calendars: _KnownNames, channels: _KnownNames) -> Iterator[tuple[str, str]]:
     """Yield an error for each calendar and channel that the job names but that doesn't exist. None skips a check."""
     for index, name in enumerate(job.calendars):
         if calendars is not None and name not in calendars:
@@ -275,10 +269,6 @@ def merge_patch(target: Any, patch: Any) -> Any:
         else:
             result[key] = merge_patch(result.get(key), value)
     return result
-
-
-def _schedule_fields(job: Job) -> object:
-    return job.schedule, job.schedules, job.timezone
 
 
 def _is_past(schedule: Schedule, now: TimeNs) -> bool:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 from pydantic import Field
 
 from dkronpy.api.base.access import author_of
@@ -45,11 +44,10 @@ from dkronpy.storage.catalog.writing import check_startable
 from dkronpy.storage.history.contract import ExecutionQuery
 
 MAX_PARALLEL_RUNS: Final = 100
+_TimeRanges = tuple[tuple[TimeNs, TimeNs], ...]
 
 
 class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
-    """The body of a request for a backfill."""
-
     start: Time = msgspec.field(default=None, name="from")
     end: Time = msgspec.field(default=None, name="to")
     policy: Annotated[BackfillPolicy, CHOICE] = BackfillPolicy.MISSING
@@ -72,9 +70,17 @@ def _parse(data: dict[str, Any], now: TimeNs) -> tuple[BackfillRequest, TimeNs, 
     return spec, spec.start - 1, end
 
 
-class BackfillState(StrEnum):
-    """The state of a backfill."""
+def _select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:
+    try:
+        return select_fires(job, start, end, policy, past)
+    except TooManyFiresError:
+        message = f"there are more than {MAX_BACKFILL_FIRES} fires in this range: choose a shorter one"
+        raise invalid("from", message) from None
+    except ScheduleError as error:
+        raise invalid(error.field, str(error)) from None
 
+
+class BackfillState(StrEnum):
     RUNNING = "running"
     """Some fires have not started yet, or their runs are in flight."""
     CANCELLING = "cancelling"
@@ -123,7 +129,7 @@ _CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceSchema], HttpHeader
 
 
 class BackfillRoutes(ContextResource, tag="jobs"):
-    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
+    def _replay_creation(self, request: Request, replayed: IdempotentRequest) -> Response:
         stored = self._mirror.backfills.get(replayed.job)
         if stored is None or str(stored.value.since) != replayed.id:
             raise result_gone("its backfill")
@@ -131,24 +137,23 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         return self._respond_created(request, replayed.job, stored.value, left_out)
 
     @route("GET /v1/backfills", Permission.VIEW)
-    async def backfills(self, request: web.Request) -> list[BackfillSchema]:
+    async def backfills(self, request: Request) -> list[BackfillSchema]:
         """The newest backfill of each job that has had one, the latest first."""
-        stored = ((name, self._find_newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
+        stored = ((name, self._find_newest(job.value)) for name, job in self._visibility_of(request).jobs.items())
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
         return [self._describe(*item) for item in backfills]
 
     @route("GET /v1/jobs/{job}/backfill", Permission.VIEW)
-    async def get_backfill(self, request: web.Request, name: JobName) -> BackfillSchema:
+    async def get_backfill(self, request: Request, name: JobName) -> BackfillSchema:
         """The job's newest backfill and its progress."""
         return self._describe(name, self._require_newest(name).value)
 
     @route("POST /v1/jobs/{job}/backfill", Permission.RUN, errors=[409], responses=_CREATED, replay=_replay_creation)
     async def ask_backfill(
-        self, request: web.Request, job: ExistingJob, data: _BackfillBody
+        self, request: Request, job: ExistingJob, data: _BackfillBody
     ) -> JsonResponse[BackfillChoiceSchema]:
-        """Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at
-        once.
+        """Start a backfill, which runs past fires of the job's schedule, even if it is disabled. Returns at once.
 
         from: The first fire may be at this time.
         to: The last fire may be at this time; now, if it is not given.
@@ -163,29 +168,22 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
         if job.value.dependency is not None:
-            raise HttpError(
-                409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents"
-            )
-        before: tuple[tuple[int, int], ...] = ()
+            detail = f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents"
+            raise HttpError(409, detail)
+        before: _TimeRanges = ()
         if old is not None:
             progress = backfill_progress(old.value, state_of(self._mirror, name))
             if not progress.ended and not spec.dry_run:
-                raise HttpError(
-                    409, f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
-                )
+                detail = f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
+                raise HttpError(409, detail)
             before = old.value.covered_ranges(progress.started)
-        choice = await self._select_fires(job.value, start, end, spec.policy, before, later=old is not None)
-        backfill = Backfill(
-            # This time identifies the backfill, so it must exceed the previous one even if clocks differ.
-            max(now, job.value.created, 0 if old is None else old.value.since + 1),
-            author_of(request),
-            start,
-            end,
-            spec.policy,
-            spec.parallel,
-            tuple(choice.fires),
-            before,
-        )
+        # The history files the runs of an earlier backfill under that backfill's time, so they may lie beyond `end`.
+        past = await self._read_past(job.value, start, end + SECOND if old is None else None, before)
+        choice = await asyncio.to_thread(_select_fires, job.value, start, end, spec.policy, past)
+        # This time identifies the backfill, so it must exceed the previous one even if clocks differ.
+        since = max(now, job.value.created, 0 if old is None else old.value.since + 1)
+        fires = tuple(choice.fires)
+        backfill = Backfill(since, author_of(request), start, end, spec.policy, spec.parallel, fires, before)
         if spec.dry_run or not choice.fires:
             return respond(request, BackfillChoiceSchema([*map(format_rfc3339, choice.fires)], choice.left_out, None))
         left_out = {reason.value: count for reason, count in choice.left_out.items()}
@@ -194,13 +192,13 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         return self._respond_created(request, name, backfill, choice.left_out)
 
     def _respond_created(
-        self, request: web.Request, name: str, backfill: Backfill, left_out: dict[BackfillOmission, int]
+        self, request: Request, name: str, backfill: Backfill, left_out: dict[BackfillOmission, int]
     ) -> JsonResponse[BackfillChoiceSchema]:
         chosen = BackfillChoiceSchema([*map(format_rfc3339, backfill.fires)], left_out, self._describe(name, backfill))
         return respond(request, chosen, status=201, headers={"Location": request.path})
 
     @route("DELETE /v1/jobs/{job}/backfill", Permission.RUN, errors=[409, 503, 507])
-    async def cancel_backfill(self, request: web.Request, name: JobName) -> BackfillSchema:
+    async def cancel_backfill(self, request: Request, name: JobName) -> BackfillSchema:
         """Start no more fires of the job's backfill. Runs in flight continue."""
         stored = self._require_newest(name)
         if backfill_progress(stored.value, state_of(self._mirror, name)).ended:
@@ -219,50 +217,29 @@ class BackfillRoutes(ContextResource, tag="jobs"):
             raise HttpError(404, f"job {name!r} has had no backfill")
         return backfill
 
-    async def _select_fires(
-        self,
-        job: Job,
-        start: TimeNs,
-        end: TimeNs,
-        policy: BackfillPolicy,
-        before: Sequence[tuple[int, int]],
-        later: bool,
-    ) -> BackfillSelection:
-        """Select the fires to run. `later` says that the job has had a backfill. The history files such runs under the
-        time of their backfill, so it must then be read beyond `end`."""
+    async def _read_past(self, job: Job, since: TimeNs, until: TimeNs | None, backfilled: _TimeRanges) -> JobPast:
         cursor = self._mirror.cursor
         state = state_of(self._mirror, job.name)
-        past = JobPast(
+        return JobPast(
             edits=await self._catalog.jobs.list_edits(job.name),
-            executions=await self._read_executions(job.name, start, None if later else end + SECOND),
-            backfilled=before,
+            executions=await self._read_executions(job.name, since, until),
+            backfilled=backfilled,
             exclusions=self._context.exclusions,
             is_decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
         )
-        try:
-            return await asyncio.to_thread(select_fires, job, start, end, policy, past)
-        except TooManyFiresError:
-            raise invalid(
-                ("from", f"there are more than {MAX_BACKFILL_FIRES} fires in this range: choose a shorter one")
-            ) from None
-        except ScheduleError as error:
-            raise invalid((error.field, str(error))) from None
 
     async def _read_executions(self, name: str, since: TimeNs, until: TimeNs | None) -> list[Execution]:
         """Return the executions of fires in this time range. One record can stand for many skipped fires, so the
         preceding record is included if it reaches into the range."""
-        in_range, _ = await self._context.executions.newest(ExecutionQuery(job=name, since=since, until=until))
+        in_range, _ = await self._executions.newest(ExecutionQuery(job=name, since=since, until=until))
         executions = [execution for execution in in_range if execution.trigger in FIRE_TRIGGERS]
-        older, _ = await self._context.executions.page(ExecutionQuery(job=name, until=since), limit=1)
+        older, _ = await self._executions.page(ExecutionQuery(job=name, until=since), limit=1)
         return executions + [execution for execution in older if execution.last > since]
 
     def _describe(self, name: str, backfill: Backfill) -> BackfillSchema:
         progress = backfill_progress(backfill, state_of(self._mirror, name))
-        in_flight = {
-            stored.value.group
-            for stored in self._mirror.executions.get(name, {}).values()
-            if is_backfill_in_flight(stored.value)
-        }
+        executions = (stored.value for stored in self._mirror.executions.get(name, {}).values())
+        in_flight = {execution.group for execution in executions if is_backfill_in_flight(execution)}
         if progress.ended:
             unfinished = progress.started < len(backfill.fires)
             state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.context import ApiContext
@@ -33,7 +33,15 @@ from dkronpy.api.base.query import (
     with_default,
 )
 from dkronpy.api.base.requests import etag
-from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_execution, respond, respond_bytes
+from dkronpy.api.base.responses import (
+    CountedList,
+    HttpError,
+    JsonResponse,
+    no_execution,
+    respond,
+    respond_bytes,
+    respond_counted,
+)
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
 from dkronpy.core.model.auth.roles import Permission
@@ -72,10 +80,7 @@ async def read_last_lines(
     """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
     hidden = visibility.with_hidden_output(execution.job for execution in executions)
     outputs = await reader.outputs([each for each in executions if each.job not in hidden], _LAST_LINE_TAIL_BYTES)
-    return {
-        execution.key: last_line(decode_output(outputs[execution.key])) if execution.key in outputs else ""
-        for execution in executions
-    }
+    return {one.key: last_line(decode_output(outputs[one.key])) if one.key in outputs else "" for one in executions}
 
 
 # ---- Executions: list, read and kill them, and delete a job's finished ones.
@@ -130,6 +135,7 @@ _OUTPUT_LIMIT_DOC: Final = Doc(
     "`limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it."
 )
 OutputSizeLimit = Annotated[int | None, integer(), Alias("output_size_limit"), _OUTPUT_LIMIT_DOC]
+DeferredLimit = Deferred[OutputSizeLimit]
 LastLineFlag = Annotated[bool, with_default(FLAG, False), Doc("Include the last line of each output as `last_line`.")]
 ExecutionId = Annotated[PathText, Doc("The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.")]
 MAX_RUN_ID: Final = 2**63 - 1
@@ -175,11 +181,9 @@ class _ExecutionFilters(msgspec.Struct, kw_only=True):
 
 
 class ExecutionRoutes(ContextResource, tag="executions"):
-    """The routes for executions, except for their output."""
-
     @route("GET /v1/jobs/{job}/executions", Permission.VIEW, errors=[503])
     async def list_job_executions(
-        self, request: web.Request, stored: ExistingJob, filters: _ExecutionFilters, skipped: QueryFlag = False
+        self, request: Request, stored: ExistingJob, filters: _ExecutionFilters, skipped: QueryFlag = False
     ) -> _ExecutionPage:
         """The job's executions, newest first.
 
@@ -192,48 +196,43 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return await self._list(request, filters, stored.value.name, started=not skipped)
 
     @route("GET /v1/executions", Permission.VIEW, errors=[404, 503])
-    async def list_executions(self, request: web.Request, job: QueryText, filters: _ExecutionFilters) -> _ExecutionPage:
+    async def list_executions(self, request: Request, job: QueryText, filters: _ExecutionFilters) -> _ExecutionPage:
         """The executions of all jobs, or of the one that `job` names, newest first."""
         return await self._list(request, filters, resolve_job_name(self._mirror, job) if job else None)
 
     @route("GET /v1/jobs/{job}/executions/{execution}", Permission.VIEW, errors=[503])
     async def get_execution(
-        self, request: web.Request, name: JobName, id: ExecutionId, limit: Deferred[OutputSizeLimit]
+        self, request: Request, name: JobName, id: ExecutionId, limit: DeferredLimit
     ) -> ExecutionSchema:
         """An execution."""
         return await self._describe(request, await require_execution(self._context, name, id), limit())
 
     @route("GET /v1/executions/{execution}", Permission.VIEW, errors=[503])
-    async def find_execution(
-        self, request: web.Request, id: ExecutionId, limit: Deferred[OutputSizeLimit]
-    ) -> ExecutionSchema:
+    async def find_execution(self, request: Request, id: ExecutionId, limit: DeferredLimit) -> ExecutionSchema:
         """The execution with this id, whatever its job.
 
         409: Several jobs have an execution with this id. The error names them."""
-        matches = await self._context.executions.find(id, jobs=self._context.visibility(request).names)
+        matches = await self._executions.find(id, jobs=self._visibility_of(request).names)
         if not matches:
             raise no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
             raise HttpError(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
         return await self._describe(request, matches[0], limit())
 
-    async def _describe(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionSchema:
-        (shape,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1))
-        return shape
+    async def _describe(self, request: Request, execution: Execution, limit: int | None) -> ExecutionSchema:
+        (result,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1))
+        return result
 
     @route("GET /v1/busy", Permission.VIEW)
-    async def busy(self, request: web.Request) -> CountedList[ExecutionSchema]:
+    async def busy(self, request: Request) -> CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
-        visibility = self._context.visibility(request)
-        running = [
-            run for run in self._mirror.in_flight() if run.state is not State.QUEUED and visibility.sees(run.job)
-        ]
+        sees = self._visibility_of(request).sees
+        running = [run for run in self._mirror.in_flight() if run.state is not State.QUEUED and sees(run.job)]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
-        shapes = [describe_execution(execution, None) for execution in running]
-        return respond(request, shapes, headers={"X-Total-Count": str(len(shapes))})
+        return respond_counted(request, [describe_execution(execution, None) for execution in running])
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
-    async def kill_execution(self, request: web.Request, name: JobName, id: ExecutionId) -> ExecutionSchema:
+    async def kill_execution(self, request: Request, name: JobName, id: ExecutionId) -> ExecutionSchema:
         """End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the
         execution. It may not have ended yet."""
         execution = await require_execution(self._context, name, id)
@@ -245,7 +244,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return describe_execution(execution, None)
 
     @route("DELETE /v1/jobs/{job}/executions", Permission.EDIT, errors=[503, 507])
-    async def clear_executions(self, request: web.Request, name: JobName) -> Annotated[JsonResponse[JobDocument], ETAG]:
+    async def clear_executions(self, request: Request, name: JobName) -> Annotated[JsonResponse[JobDocument], ETAG]:
         """Delete the job's finished executions and set its counters to zero.
 
         200: The executions have been deleted. Returns the job.
@@ -263,22 +262,22 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return respond_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
 
     @route("GET /v1/stats", Permission.VIEW, errors=[503])
-    async def stats(self, request: web.Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsSchema:
+    async def stats(self, request: Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsSchema:
         """The number of successes and failures on each of the last days (UTC), oldest first.
 
         Callers who see only some jobs get the number of those that the history still has."""
         today = format_rfc3339(self._now())[:10]
-        jobs = self._context.visibility(request).names
-        counts = await self._services.history.daily_counts(days, today=today, jobs=jobs)
+        jobs = self._visibility_of(request).names
+        counts = await self._history.daily_counts(days, today=today, jobs=jobs)
         return StatsSchema([DaySchema(day.date, day.success, day.failed) for day in counts])
 
     async def _list(
-        self, request: web.Request, filters: _ExecutionFilters, job: str | None, *, started: bool = False
+        self, request: Request, filters: _ExecutionFilters, job: str | None, *, started: bool = False
     ) -> _ExecutionPage:
         """Return a page of executions. With `started`, and unless the request names states, list only what Dkron
         would: executions that have started."""
         started = started and not filters.status
-        # Histories have indexes for the conditions of a `Query`, but must test each execution against `Criteria`.
+        # Histories have indexes for the query's conditions, but must test each execution against the criteria.
         query = ExecutionQuery(
             job=job,
             jobs=self._select_jobs(request, job, filters),
@@ -295,24 +294,23 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             ignore_case=filters.ignore_case and bool(filters.output),
             min_start_delay=filters.late,
         )
-        reader = self._context.executions
         cursor = filters.cursor or None
-        executions, cursor = await reader.page(query, limit=filters.limit, cursor=cursor, criteria=criteria)
+        executions, cursor = await self._executions.page(query, limit=filters.limit, cursor=cursor, criteria=criteria)
         if "_sort" in request.query or filters.order == "ASC":
             executions.sort(key=_SORT_KEYS[filters.sort or "id"], reverse=filters.order == "DESC")
         headers: dict[str, str] = {}
         if job is not None and not criteria:  # counting the executions of all jobs would read them all
-            headers["X-Total-Count"] = str(await reader.count(query))
+            headers["X-Total-Count"] = str(await self._executions.count(query))
         if cursor is not None:
             headers["X-Next-Cursor"] = cursor
         tail = output_tail(filters.output_limit, filters.limit)
-        shapes = await describe_with_output(self._context, request, executions, tail, filters.last_line)
-        return respond(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
+        items = await describe_with_output(self._context, request, executions, tail, filters.last_line)
+        return respond(request, list(map(_with_start, items)) if started else items, headers=headers)
 
-    def _select_jobs(self, request: web.Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
+    def _select_jobs(self, request: Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
         query; None if these are all. If `job` is given, only that one matters."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         jobs = visibility.names_with_output if filters.output else visibility.names
         if tags := dict(filters.tags):
             tagged = {name for name, stored in visibility.jobs.items() if tags.items() <= stored.value.tags.items()}
@@ -336,31 +334,30 @@ def output_tail(limit: int | None, count: int) -> int:
 
 
 async def describe_with_output(
-    context: ApiContext, request: web.Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
+    context: ApiContext, request: Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
 ) -> list[ExecutionSchema]:
     """Return executions with the last `tail` bytes of their output, if the caller may see it. A failed execution also
     says whether its job has worked since."""
-    hidden = context.visibility(request).with_hidden_output(execution.job for execution in executions)
+    visibility = context.visibility(request)
+    hidden = visibility.with_hidden_output(execution.job for execution in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
-    lines = (
-        await read_last_lines(context.executions, context.visibility(request), executions) if with_last_line else None
-    )
-    shapes: list[ExecutionSchema] = []
+    lines = await read_last_lines(context.executions, visibility, executions) if with_last_line else None
+    items: list[ExecutionSchema] = []
     for execution in executions:
-        shape = describe_execution(execution, outputs.get(execution.key))
+        item = describe_execution(execution, outputs.get(execution.key))
         if execution.job in hidden:
-            shape = without_output(shape)
+            item = without_output(item)
         if execution.state.is_final and not execution.success:
-            shape = msgspec.structs.replace(shape, recovered=_has_recovered(context.services.mirror, execution))
+            item = msgspec.structs.replace(item, recovered=_has_recovered(context.services.mirror, execution))
         if lines is not None:
-            shape = msgspec.structs.replace(shape, last_line=lines[execution.key])
-        shapes.append(shape)
-    return shapes
+            item = msgspec.structs.replace(item, last_line=lines[execution.key])
+        items.append(item)
+    return items
 
 
-def _with_start(shape: ExecutionSchema) -> ExecutionSchema:
+def _with_start(item: ExecutionSchema) -> ExecutionSchema:
     """Fill in a missing start time with the end time. An execution can fail before its node reports a start."""
-    return shape if shape.started_at else msgspec.structs.replace(shape, started_at=shape.finished_at)
+    return item if item.started_at else msgspec.structs.replace(item, started_at=item.finished_at)
 
 
 def _has_recovered(mirror: Mirror, execution: Execution) -> bool:

@@ -4,12 +4,13 @@ which the job is due, and a shadow is a job whose fires start nothing."""
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
-from dkronpy.api.base.context import ExplainRequest
+from dkronpy.api.base.context import ContextUser, ExplainRequest
 from dkronpy.api.base.describe import STRING
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
@@ -102,8 +103,7 @@ class ExplanationSchema(msgspec.Struct, frozen=True):
     after: list[NearbyFireSchema]
     """The fires and runs after that time, oldest first."""
     told: ToldSchema | None
-    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on
-    record."""
+    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is known."""
 
 
 class _ExplainParameters(msgspec.Struct, kw_only=True):
@@ -121,184 +121,168 @@ class _ExplainParameters(msgspec.Struct, kw_only=True):
 
 class ExplainRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/jobs/{job}/explain", Permission.VIEW, errors=[503])
-    async def explain(self, request: web.Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationSchema:
-        """Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was
-        told."""
+    async def explain(self, request: Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationSchema:
+        """Why the job ran, did not run, ran late or will run in the second of the given time, and who was notified."""
         now = self._now()
-        run = query.run or 0
-        at = given = query.at
+        job = stored.value
+        at = query.at
         if at is None:
-            at = run or self._context.job_json.next_fire(stored) or now
-        show = zone_time_formatter(stored.value.timezone if query.timezone is None else query.timezone.name, now)
-        name = stored.value.name
-        visibility = self._context.visibility(request)
-        edits = visibility.redact_edits(await self._catalog.jobs.list_edits(name))
-        moment = await MomentReader(self._context).read_moment(name, edits, at, SECOND)
+            at = query.run or self._context.job_json.next_fire(stored) or now
+        show = zone_time_formatter(job.timezone if query.timezone is None else query.timezone.name, now)
+        visibility = self._visibility_of(request)
+        edits = visibility.redact_edits(await self._catalog.jobs.list_edits(job.name))
+        moment = await MomentReader(self._context).read_moment(job.name, edits, at, SECOND)
         if query.minute() and moment.fire is None and not moment.executions:
-            moment = await MomentReader(self._context).read_moment(name, edits, at, MINUTE)
-        explanation = self._explain_moment(name, edits, moment, now, show)
+            moment = await MomentReader(self._context).read_moment(job.name, edits, at, MINUTE)
+        explainer = _FireExplainer(self._context, job, now, show)
+        explanation = explainer.add_triggers(explainer.explain_moment(edits, moment), moment)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
-        triggers = self._describe_triggers(name, moment, show)
-        if triggers and explanation.verdict is FireVerdict.NO_FIRE and stored.value.shadow:
-            explanation = VerdictText(
-                FireVerdict.WILL_NOT_RUN, f"it will not run, although {triggers}, because the job is a shadow"
-            )
-        elif triggers and explanation.verdict is FireVerdict.NO_FIRE:
-            explanation = VerdictText(FireVerdict.WILL_RUN, f"it will run, because {triggers}")
-        elif triggers:
-            explanation = explanation._replace(details=f"{explanation.details} In addition, {triggers}.".strip())
         words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.details)))
-        job = moment.job
-        edit = moment.edit
-        if not run and given is not None and moment.executions:
+        run = query.run or 0
+        if not run and query.at is not None and moment.executions:
             run = moment.run[0].group
-        question = ExplainRequest(
-            visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show
-        )
-        shapes = [describe_execution(execution, None, with_output=False) for execution in moment.executions]
+        failure = ExplainRequest(visibility, job, edits, run, None if query.at is None else moment.end - 1, now, show)
+        records = [describe_execution(execution, None, with_output=False) for execution in moment.executions]
         following = None
-        if job is not None and (schedule := moment.schedule) is not None:
-            following = self._context.exclusions.next_fire(job, schedule, at)
+        if moment.job is not None and (schedule := moment.schedule) is not None:
+            following = self._context.exclusions.next_fire(moment.job, schedule, at)
         return ExplanationSchema(
-            job=name,
+            job=job.name,
             at=format_rfc3339(at),
             verdict=explanation.verdict,
             explanation=words,
             fire_time=time_or_null(due),
             next=time_or_null(following),
-            definition=None if job is None else job.to_document(),
-            definition_since=None if edit is None else format_rfc3339(edit.since),
-            definition_by=None if edit is None else edit.by,
-            executions=shapes if visibility.allows(Permission.OUTPUT, name) else [*map(without_output, shapes)],
+            definition=None if moment.job is None else moment.job.to_document(),
+            definition_since=None if moment.edit is None else format_rfc3339(moment.edit.since),
+            definition_by=None if moment.edit is None else moment.edit.by,
+            executions=records if visibility.allows(Permission.OUTPUT, job.name) else [*map(without_output, records)],
             state=_worst_state(moment.run) if moment.executions else None,
-            before=await self._list_before(name, moment, query.around, now, show) if query.around else [],
-            after=await self._list_after(stored.value, moment, query.around, now, show) if query.around else [],
-            told=await self._explain_notifications(question),
+            before=await explainer.list_before(moment, query.around) if query.around else [],
+            after=await explainer.list_after(moment, query.around) if query.around else [],
+            told=await self._explain_notifications(failure),
         )
 
-    async def _explain_notifications(self, question: ExplainRequest) -> ToldSchema | None:
+    async def _explain_notifications(self, query: ExplainRequest) -> ToldSchema | None:
         for hooks in self._context.hooks:
-            if (explanation := await hooks.explain_notifications(self._context, question)) is not None:
+            if (explanation := await hooks.explain_notifications(self._context, query)) is not None:
                 return explanation
         return None
 
-    def _explain_moment(
-        self, name: str, edits: Sequence[Edit], moment: JobMoment, now: TimeNs, show: TimeFormatter
-    ) -> VerdictText:
+
+@dataclass(eq=False, repr=False)
+class _FireExplainer(ContextUser):
+    """Explains a job's fires for one response. `_job` is its current definition, whereas a `job` may be older."""
+
+    _job: Job
+    _present: TimeNs
+    _show: TimeFormatter
+
+    def explain_moment(self, edits: Sequence[Edit], moment: JobMoment) -> VerdictText:
         job = moment.job
         if moment.executions:
-            return explain_run(moment.run, job, self._context.shown_pause, show)
+            return explain_run(moment.run, job, self._context.shown_pause, self._show)
         if job is None:
-            return explain_no_job(edits, moment.start, show)
+            return explain_no_job(edits, moment.start, self._show)
         if moment.fire is not None:
-            return (
-                self._predict_fire(job, moment.fire, show)
-                if moment.fire > now
-                else self._explain_unrecorded(job, moment.fire)
-            )
+            return self._explain_fire(job, moment.fire)
         known = [edit for edit in edits if edit.since < moment.end]
-        more = ""
-        if job.dependency is not None and not job.disabled:
-            more = describe_parent_progress(
-                job.dependency, pending_parent_runs(job, state_of(self._mirror, name), now), show
-            )
-        return VerdictText(FireVerdict.NO_FIRE, explain_no_fire(job, known, moment.start, moment.end, now, show), more)
+        words = explain_no_fire(job, known, moment.start, moment.end, self._present, self._show)
+        if job.dependency is None or job.disabled:
+            return VerdictText(FireVerdict.NO_FIRE, words)
+        met = pending_parent_runs(job, state_of(self._mirror, job.name), self._present)
+        return VerdictText(FireVerdict.NO_FIRE, words, describe_parent_progress(job.dependency, met, self._show))
 
-    def _describe_triggers(self, name: str, moment: JobMoment, show: TimeFormatter) -> str:
-        """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""
-        waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == name]
+    def add_triggers(self, explanation: VerdictText, moment: JobMoment) -> VerdictText:
+        """Add the triggers for that time whose runs have not started to an explanation."""
+        waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == self._job.name]
         due = sorted((one for one in waiting if moment.start <= one.at < moment.end), key=lambda one: one.at)
-        return " and ".join(f"{user_name(one.by)} has asked for a run on {show(one.at)}" for one in due)
+        if not due:
+            return explanation
+        triggers = " and ".join(f"{user_name(one.by)} has asked for a run on {self._show(one.at)}" for one in due)
+        if explanation.verdict is not FireVerdict.NO_FIRE:
+            return explanation._replace(details=f"{explanation.details} In addition, {triggers}.".strip())
+        if self._job.shadow:
+            return _will_not_run(f"although {triggers}, because the job is a shadow")
+        return VerdictText(FireVerdict.WILL_RUN, f"it will run, because {triggers}")
 
     # ---- fires around the explained one
 
-    async def _list_before(
-        self, name: str, moment: JobMoment, count: int, now: TimeNs, show: TimeFormatter
-    ) -> list[NearbyFireSchema]:
+    async def list_before(self, moment: JobMoment, count: int) -> list[NearbyFireSchema]:
         """Return the last `count` fires and runs before that time, newest first."""
-        page, _ = await self._context.executions.page(
-            ExecutionQuery(job=name, until=moment.start - 1), limit=_MAX_EXECUTIONS
-        )
+        query = ExecutionQuery(job=self._job.name, until=moment.start - 1)
+        page, _ = await self._executions.page(query, limit=_MAX_EXECUTIONS)
         runs = group_by_run(page)
-        shapes: list[NearbyFireSchema] = []
+        nearby: list[NearbyFireSchema] = []
         if moment.job is not None and moment.schedule is not None:
             newest = max([moment.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
             fire = last_fire(moment.job, moment.schedule, newest, moment.start)
-            while fire is not None and len(shapes) < count:
-                shapes.append(self._describe_fire(moment.job, fire, now, show))
+            while fire is not None and len(nearby) < count:
+                nearby.append(self._describe_fire(moment.job, fire))
                 fire = last_fire(moment.job, moment.schedule, newest, fire)
-        return [*shapes, *(self._describe_run(run, moment.job, show) for run in runs)][:count]
+        return [*nearby, *(self._describe_run(run, moment.job) for run in runs)][:count]
 
-    async def _list_after(
-        self, job: Job, moment: JobMoment, count: int, now: TimeNs, show: TimeFormatter
-    ) -> list[NearbyFireSchema]:
-        """Return the next `count` fires and runs after that time. `job` is the present definition."""
+    async def list_after(self, moment: JobMoment, count: int) -> list[NearbyFireSchema]:
+        """Return the next `count` fires and runs after that time."""
+        job = self._job
         runs: list[list[Execution]] = []
         end = moment.end
-        while len(runs) < count and end <= now:  # the history returns the newest runs first: look in growing steps
+        # The history returns the newest runs first, so look for the next runs in growing steps.
+        while len(runs) < count and end <= self._present:
             end += max((end - moment.end) * 7, MINUTE)
             runs = (await MomentReader(self._context).read_runs(job.name, moment.end, end - 1))[::-1]
-        shapes = [self._describe_run(run, job, show) for run in runs[:count]]
+        nearby = [self._describe_run(run, job) for run in runs[:count]]
         schedule = readable_schedule(job)
         last = max([moment.end - 1, job.since, *(max(one.group, one.last) for run in runs for one in run)])
-        while schedule is not None and len(shapes) < count and (fire := next_fire(job, schedule, last)) is not None:
-            shapes.append(self._describe_fire(job, fire, now, show))
+        while schedule is not None and len(nearby) < count and (fire := next_fire(job, schedule, last)) is not None:
+            nearby.append(self._describe_fire(job, fire))
             last = fire
-        return shapes
+        return nearby
 
-    def _describe_run(self, run: Sequence[Execution], job: Job | None, show: TimeFormatter) -> NearbyFireSchema:
+    def _describe_run(self, run: Sequence[Execution], job: Job | None) -> NearbyFireSchema:
         first = run[0]
-        explanation = explain_run(run, job, self._context.shown_pause, show)
+        explanation = explain_run(run, job, self._context.shown_pause, self._show)
         # a backfilled fire belongs to the past, but its run is listed at the time of the backfill
         at = first.group if first.trigger is Trigger.BACKFILL else due_time(first)
         return NearbyFireSchema(format_rfc3339(at), explanation.verdict, _worst_state(run), explanation.words)
 
-    def _describe_fire(self, job: Job, fire: TimeNs, now: TimeNs, show: TimeFormatter) -> NearbyFireSchema:
-        explanation = self._predict_fire(job, fire, show) if fire > now else self._explain_unrecorded(job, fire)
+    def _describe_fire(self, job: Job, fire: TimeNs) -> NearbyFireSchema:
+        explanation = self._explain_fire(job, fire)
         return NearbyFireSchema(format_rfc3339(fire), explanation.verdict, None, explanation.words)
 
     # ---- fires without a record
 
-    def _predict_fire(self, job: Job, fire: TimeNs, show: TimeFormatter) -> VerdictText:
-        """Predict from the current state whether a future fire will run."""
+    def _explain_fire(self, job: Job, fire: TimeNs) -> VerdictText:
+        """Explain a fire without a record. The current state predicts whether a future fire will run."""
+        if fire <= self._present:
+            return self._explain_unrecorded(job, fire)
         if job.shadow:
-            return VerdictText(
-                FireVerdict.WILL_NOT_RUN,
-                "it will not run, because the job is a shadow",
-                self._predict_without_shadow(job, fire, show),
-            )
-        mirror = self._mirror
-        state = state_of(mirror, job.name)
+            otherwise = self._explain_fire(msgspec.structs.replace(job, shadow=False), fire).words
+            more = f"Otherwise {otherwise.replace(' will ', ' would ', 1)}."
+            return _will_not_run("because the job is a shadow", more)
+        state = state_of(self._mirror, job.name)
         candidates = candidates_of(self._services)
         fit = candidates.for_job(job)
         if (pause := self._context.shown_pause) is not None and pause.is_active:
-            more = "Resume scheduling before that time to let it run."
-            return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, because {explain_pause(pause)}", more)
+            return _will_not_run(f"because {explain_pause(pause)}", "Resume scheduling before that time to let it run.")
         if state.spent:
-            words = "it will not run, because the job is ephemeral: it has succeeded, and is about to be deleted"
-            return VerdictText(FireVerdict.WILL_NOT_RUN, words)
+            return _will_not_run("because the job is ephemeral: it has succeeded, and is about to be deleted")
         if (excluded := self._context.exclusions.find(job, fire)) is not None:
-            words = f"it will not run, because {excluded.description} excludes all times until {show(excluded.until)}"
-            return VerdictText(FireVerdict.WILL_NOT_RUN, words)
+            until = self._show(excluded.until)
+            return _will_not_run(f"because {excluded.description} excludes all times until {until}")
         if job.is_external:
-            return VerdictText(
-                FireVerdict.WILL_RUN, f"its host will run it, and has {format_duration(job.grace)} to report that"
-            )
+            words = f"its host will run it, and has {format_duration(job.grace)} to report that"
+            return VerdictText(FireVerdict.WILL_RUN, words)
         if not fit.in_session:
             return _explain_missing_node(job, fit, fit.absent_labels or unknown_last_node(state, candidates))
         words = f"it will run on {_list_nodes(job, fit.in_session)}"
         if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
-        in_flight = any(not run.value.state.is_final for run in mirror.executions.get(job.name, {}).values())
+        in_flight = any(not run.value.state.is_final for run in self._mirror.executions.get(job.name, {}).values())
         more = [_describe_reserved_nodes(fit)] if fit.refusing else []
         if in_flight and job.concurrency is not Concurrency.ALLOW:
             more.append(f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}.")
         return VerdictText(FireVerdict.WILL_RUN, words, " ".join(more))
-
-    def _predict_without_shadow(self, shadow: Job, fire: TimeNs, show: TimeFormatter) -> str:
-        """Say what would become of a future fire if the job were no shadow."""
-        explanation = self._predict_fire(msgspec.structs.replace(shadow, shadow=False), fire, show)
-        return f"Otherwise {explanation.words.replace(' will ', ' would ', 1)}."
 
     def _explain_unrecorded(self, job: Job, fire: TimeNs) -> VerdictText:
         """Explain a past fire that has no record."""
@@ -309,18 +293,18 @@ class ExplainRoutes(ContextResource, tag="schedules"):
             return VerdictText(FireVerdict.FORGOTTEN, words, "The job's retention decides how long records are kept.")
         leader = self._cluster.leader()
         if leader:
-            return VerdictText(
-                FireVerdict.UNDECIDED, f"it is due, but {leader}, which leads the cluster, has not started it yet"
-            )
-        return VerdictText(
-            FireVerdict.UNDECIDED,
-            "it is due, but has not started, because no server leads the cluster",
-            f"Once one does, it may still start up to {format_duration(job.catchup.window)} late.",
-        )
+            words = f"it is due, but {leader}, which leads the cluster, has not started it yet"
+            return VerdictText(FireVerdict.UNDECIDED, words)
+        words = "it is due, but has not started, because no server leads the cluster"
+        more = f"Once one does, it may still start up to {format_duration(job.catchup.window)} late."
+        return VerdictText(FireVerdict.UNDECIDED, words, more)
+
+
+def _will_not_run(reason: str, details: str = "") -> VerdictText:
+    return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, {reason}", details)
 
 
 def _worst_state(run: Sequence[Execution]) -> State:
-    """Return the state of a run's executions, the worst one if they differ."""
     last = Run(run).last_attempts()
     return next((one for one in last if one.state.is_final and not one.success), last[0]).state
 
@@ -347,7 +331,7 @@ def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> 
             more = advice_for_reason(Reason.NO_TARGET)
     if job.wait_for_target or (away and job.catchup.policy is not CatchupPolicy.NONE):
         more += f" The run will wait up to {format_duration(job.wait_for_target or job.catchup.window)} for one."
-    return VerdictText(FireVerdict.WILL_NOT_RUN, f"it will not run, because {why}", more)
+    return _will_not_run(f"because {why}", more)
 
 
 def _list_nodes(job: Job, nodes: Sequence[str]) -> str:

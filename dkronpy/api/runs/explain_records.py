@@ -35,9 +35,8 @@ class JobMoment:
     @property
     def run(self) -> list[Execution]:
         """The executions of the fire's run, or else of the run that is closest to `at`."""
-        return min(
-            group_by_run(self.executions), key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at))
-        )
+        runs = group_by_run(self.executions)
+        return min(runs, key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at)))
 
     @property
     def job(self) -> Job | None:
@@ -74,13 +73,12 @@ class MomentReader(ContextUser):
 
     async def _find_recorded(self, name: str, start: TimeNs, end: TimeNs, fire: TimeNs | None) -> list[Execution]:
         """Return the executions of that time, or the shared record of several fires that includes it."""
-        executions, _ = await self._context.executions.page(
-            ExecutionQuery(job=name, since=start, until=end - 1), limit=_MAX_READ_EXECUTIONS
-        )
+        query = ExecutionQuery(job=name, since=start, until=end - 1)
+        executions, _ = await self._executions.page(query, limit=_MAX_READ_EXECUTIONS)
         if executions or fire is None:
             return executions
         never_ran = frozenset({State.SKIPPED, State.MISSED})
-        older, _ = await self._context.executions.page(ExecutionQuery(job=name, states=never_ran, until=fire), limit=1)
+        older, _ = await self._executions.page(ExecutionQuery(job=name, states=never_ran, until=fire), limit=1)
         return [execution for execution in older if execution.last >= fire]
 
     async def _find_external(self, job: Job, start: TimeNs, end: TimeNs) -> list[Execution]:
@@ -88,12 +86,9 @@ class MomentReader(ContextUser):
         their start times, so a wider range is read."""
         schedule = readable_schedule(job)
         following = None if schedule is None else next_fire(job, schedule, end)
-        query = ExecutionQuery(
-            job=job.name,
-            since=start - MAX_EARLY_START_NS,
-            until=None if following is None else following + MAX_EARLY_START_NS,
-        )
-        executions, _ = await self._context.executions.page(query, limit=_MAX_READ_EXECUTIONS)
+        until = None if following is None else following + MAX_EARLY_START_NS
+        query = ExecutionQuery(job=job.name, since=start - MAX_EARLY_START_NS, until=until)
+        executions, _ = await self._executions.page(query, limit=_MAX_READ_EXECUTIONS)
         return [run for run in executions if run.reported and start <= run.fire < end]
 
     async def _find_backfilled(self, name: str, start: TimeNs, end: TimeNs) -> list[Execution]:
@@ -107,7 +102,7 @@ class MomentReader(ContextUser):
 
     async def read_runs(self, name: str, since: TimeNs, until: TimeNs | None) -> list[list[Execution]]:
         """Return the job's runs between two times, newest first."""
-        executions, _ = await self._context.executions.newest(ExecutionQuery(job=name, since=since, until=until))
+        executions, _ = await self._executions.newest(ExecutionQuery(job=name, since=since, until=until))
         return group_by_run(executions)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from dkronpy.api.base.access import ANONYMOUS
@@ -84,17 +85,12 @@ def user_name(by: str) -> str:
     return "someone" if by in ("", ANONYMOUS) else by
 
 
-def explain_run(
-    executions: Sequence[Execution], job: Job | None, pause: Pause | None, show: TimeFormatter
-) -> VerdictText:
-    """Describe a run by its executions. `job` is its definition, if that is still known, and `pause` the cluster's
-    newest pause."""
-    first = min(executions, key=lambda execution: execution.attempt)
+def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, show: TimeFormatter) -> VerdictText:
+    """Describe a run. `job` is its definition, if that is still known, and `pause` is the cluster's newest pause."""
+    first = min(run, key=lambda execution: execution.attempt)
     if first.is_waiting:
-        until = f" It gives up on {show(first.not_before)}." if first.not_before else ""
-        return VerdictText(
-            FireVerdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until.strip()
-        )
+        until = f"It gives up on {show(first.not_before)}." if first.not_before else ""
+        return VerdictText(FireVerdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until)
     if not first.attempt and not first.state.may_have_run:
         verdict = FireVerdict.SKIPPED if first.state is State.SKIPPED else FireVerdict.MISSED
         because = _describe_reason(first, job, show)
@@ -105,8 +101,8 @@ def explain_run(
         if first.count > 1:
             more = f"The same is true of all {first.count} fires until {show(first.last)}. {more}"
         return VerdictText(verdict, f"it did not run, because {because}", more)
-    last = Run(executions).last_attempts()
-    verdict = FireVerdict.RAN if any(execution.state.is_final for execution in executions) else FireVerdict.IN_FLIGHT
+    last = Run(run).last_attempts()
+    verdict = FireVerdict.RAN if any(execution.state.is_final for execution in run) else FireVerdict.IN_FLIGHT
     return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", _explain_delay(first))
 
 
@@ -194,10 +190,8 @@ def explain_no_job(edits: Sequence[Edit], at: TimeNs, show: TimeFormatter) -> Ve
     """Describe a time at which the job did not exist."""
     deletion = next((edit for edit in reversed(edits) if edit.since <= at), None)
     if deletion is not None:
-        return VerdictText(
-            FireVerdict.NO_JOB,
-            f"the job did not exist: {user_name(deletion.by)} had deleted it on {show(deletion.since)}",
-        )
+        reason = f"{user_name(deletion.by)} had deleted it on {show(deletion.since)}"
+        return VerdictText(FireVerdict.NO_JOB, f"the job did not exist: {reason}")
     creation = f": {user_name(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
     return VerdictText(FireVerdict.NO_JOB, f"the job did not exist yet{creation}")
 
@@ -214,9 +208,8 @@ def explain_no_fire(
     if job.awaits_cutover:
         verb = "waited" if end <= now else "wait"
         return f"the job {was} being switched between two schedulers, and its fires {verb} for that"
-    return (
-        f"no run {was} due. {_describe_timing(job, start, end, show)}{_describe_removed_fire(edits, start, end, show)}"
-    )
+    timing = _describe_timing(job, start, end, show)
+    return f"no run {was} due. {timing}{_describe_removed_fire(edits, start, end, show)}"
 
 
 def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: TimeFormatter) -> str:
@@ -247,9 +240,8 @@ def _describe_disabling(edits: Sequence[Edit], show: TimeFormatter) -> str:
 
 def _describe_removed_fire(edits: Sequence[Edit], start: TimeNs, end: TimeNs, show: TimeFormatter) -> str:
     """Say which change of the job removed its fire from [start, end), if any did."""
-    for number in range(len(edits) - 2, -1, -1):
-        if first_fire_between(edits[number].job, start - 1, end) is not None:
-            change = edits[number + 1]
+    for edit, change in reversed([*pairwise(edits)]):
+        if first_fire_between(edit.job, start - 1, end) is not None:
             changed = f"{user_name(change.by)} changed the job on {show(change.since)}"
             return f". It had a run at this time until {changed}"
     return ""

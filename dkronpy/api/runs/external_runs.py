@@ -6,16 +6,15 @@ from functools import partial
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, Doc, MediaTypes, enum_of
-from dkronpy.api.base.pages import PING_PATH, PING_SIGNAL_PATH
 from dkronpy.api.base.parameters import InBody, InPath, JobName, PathText
 from dkronpy.api.base.query import integer, matching_text, with_default
-from dkronpy.api.base.requests import read_body
+from dkronpy.api.base.requests import PING_PATH, PING_SIGNAL_PATH, read_body
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
@@ -37,7 +36,7 @@ class RecordedSchema(msgspec.Struct, frozen=True):
     execution: str
 
 
-def _validate_id(_context: ApiContext, _request: web.Request, id: str) -> str:
+def _validate_id(_context: ApiContext, _request: Request, id: str) -> str:
     if not is_run_id(id):
         raise HttpError(400, f"{id[:80]!r} can't identify a run: use 1 to 64 letters, digits and '-'")
     return id
@@ -54,10 +53,8 @@ _Output = Annotated[bytes, InBody({**STRING, "format": "binary"}, _read_output, 
 
 class ExternalRunRoutes(ContextResource, tag="executions"):
     @route("PUT /v1/jobs/{job}/records/{id}", Permission.RUN, errors=[409, 503, 507])
-    async def put_record(
-        self, request: web.Request, name: JobName, id: _ExternalId, spec: _ReportBody
-    ) -> RecordedSchema:
-        """Report a run of a job that runs elsewhere.
+    async def put_record(self, request: Request, name: JobName, id: _ExternalId, spec: _ReportBody) -> RecordedSchema:
+        """Report a run of an external job.
 
         The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may
         come late, repeatedly and in any order, to any server, also while there is no leader.
@@ -78,7 +75,7 @@ class ExternalRunRoutes(ContextResource, tag="executions"):
 
     @route("PUT /v1/jobs/{job}/records/{id}/output", Permission.RUN, errors=[409, 503, 507])
     async def put_record_output(
-        self, request: web.Request, name: JobName, id: _ExternalId, offset: _Offset, data: _Output
+        self, request: Request, name: JobName, id: _ExternalId, offset: _Offset, data: _Output
     ) -> RecordedSchema:
         """Store part of the output of a run that was reported, or will be.
 
@@ -117,8 +114,8 @@ class PingUrlSchema(msgspec.Struct, frozen=True):
 
 class PingRoutes(ContextResource, tag="executions"):
     @route("GET /v1/jobs/{job}/ping", Permission.EDIT, errors=[409, 503, 507])
-    async def ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlSchema]:
-        """The URL at which the runs of a job that runs elsewhere can be reported without a token.
+    async def ping_url(self, request: Request, name: JobName) -> JsonResponse[PingUrlSchema]:
+        """The URL at which the runs of an external job can be reported without a token.
 
         The first request creates it. Needs a token with the scope `write`."""
         response = await self._respond_with_url(request, name, renew=False)
@@ -126,11 +123,11 @@ class PingRoutes(ContextResource, tag="executions"):
         return response
 
     @route("POST /v1/jobs/{job}/ping", Permission.EDIT, errors=[409, 503, 507])
-    async def renew_ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlSchema]:
+    async def renew_ping_url(self, request: Request, name: JobName) -> JsonResponse[PingUrlSchema]:
         """Replace the URL by a new one. The old one no longer works."""
         return await self._respond_with_url(request, name, renew=True)
 
-    async def _respond_with_url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlSchema]:
+    async def _respond_with_url(self, request: Request, name: str, *, renew: bool) -> JsonResponse[PingUrlSchema]:
         path = f"/v1/ping/{await self._catalog.pings.ensure_key(name, by=author_of(request), renew=renew)}"
         public = self._settings().public_url
         return respond(request, PingUrlSchema(name, path, public and public + path), headers=_PRIVATE_HEADERS)
@@ -140,8 +137,8 @@ class PingRoutes(ContextResource, tag="executions"):
     @route(f"GET {PING_SIGNAL_PATH}", Permission.NOTHING, errors=[409, 503, 507], operation_id="pingSignal")
     @route(f"POST {PING_SIGNAL_PATH}", Permission.NOTHING, errors=[409, 503, 507], operation_id="pingSignalWithOutput")
     async def ping(
-        self, request: web.Request, key: PathText, rid: _Rid, body: _PingBody, signal: _Signal = "0"
-    ) -> Annotated[web.Response, MediaTypes({"text/plain": enum_of("OK")})]:
+        self, request: Request, key: PathText, rid: _Rid, body: _PingBody, signal: _Signal = "0"
+    ) -> Annotated[Response, MediaTypes({"text/plain": enum_of("OK")})]:
         """Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
 
         rid: Identifies the run, so that pings of overlapping runs are told apart.
@@ -151,25 +148,17 @@ class PingRoutes(ContextResource, tag="executions"):
         200: The ping is stored."""
         output, size = body
         host = client_address(request, self._settings()) or "unknown"
-        match signal:
-            case "start" | "log":
-                ends = False
-                code = None
-            case "fail":
-                ends = True
-                code = None
-            case _ if signal.isascii() and signal.isdigit() and len(signal) < 4 and int(signal) < 256:
-                ends = True
-                code = int(signal)
-            case _:
-                raise HttpError(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
-        await self._catalog.pings.ping(
-            key, rid, lambda now: RunPing(now, host, signal == "start", ends, code, size), output
-        )
-        return web.Response(text="OK", headers=_PRIVATE_HEADERS)
+        is_code = signal.isascii() and signal.isdigit() and len(signal) < 4 and int(signal) < 256
+        if not is_code and signal not in ("start", "log", "fail"):
+            raise HttpError(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
+        code = int(signal) if is_code else None
+        starts = signal == "start"
+        ends = is_code or signal == "fail"
+        await self._catalog.pings.ping(key, rid, lambda now: RunPing(now, host, starts, ends, code, size), output)
+        return Response(text="OK", headers=_PRIVATE_HEADERS)
 
 
-async def _read_body_tail(request: web.Request) -> tuple[bytes, int]:
+async def _read_body_tail(request: Request) -> tuple[bytes, int]:
     """Return the last bytes of the body, and its whole size."""
     tail = bytearray()
     size = 0

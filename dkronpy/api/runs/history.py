@@ -6,13 +6,13 @@ import asyncio
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.parameters import ExistingJob
-from dkronpy.api.base.query import Alias, JobNames, integer
+from dkronpy.api.base.query import JobNames, integer, with_default
 from dkronpy.api.base.responses import JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
+from dkronpy.api.base.schemas import Int64, StateName, Timestamp, seconds_or_null, time_or_null
 from dkronpy.cluster.leader.maintenance import default_retention
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.retention import UNLIMITED_AGE_OR_SIZE, UNLIMITED_RUNS
@@ -21,18 +21,17 @@ from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.history.contract import ExecutionQuery
 
-# ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
-
 MAX_RECENT_RUNS: Final = 50
 MAX_RUNS: Final = 5000
 _MAX_CONCURRENT_QUERIES: Final = 8
+_RecentLimit = Annotated[int, with_default(integer(1, MAX_RECENT_RUNS), 15)]
 
 
 class TickSchema(msgspec.Struct, frozen=True, gc=False):
     """An execution as a mark in a chart."""
 
     id: str
-    state: ExecutionState
+    state: StateName
     at: Timestamp | None
     """When it started, or should have."""
     seconds: float | None
@@ -45,7 +44,7 @@ class HistoryColumnsSchema(msgspec.Struct, frozen=True):
     more: bool
     """Whether there are more."""
     id: list[str]
-    state: list[ExecutionState]
+    state: list[StateName]
     attempt: list[int]
     count: list[int]
     fire: list[Int64 | None]
@@ -53,81 +52,7 @@ class HistoryColumnsSchema(msgspec.Struct, frozen=True):
     started: list[Int64 | None]
     finished: list[Int64 | None]
     start_delay: list[Int64 | None]
-    """How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not
-    start."""
-
-
-class HistoryRoutes(ContextResource, tag="executions"):
-    @route("GET /v1/recent", Permission.VIEW, errors=[503])
-    async def recent(
-        self,
-        request: web.Request,
-        names: Annotated[JobNames, Alias("job")],
-        limit: Annotated[int, integer(1, MAX_RECENT_RUNS)] = 15,
-    ) -> dict[str, list[TickSchema]]:
-        """The latest executions of several jobs, in a compact form.
-
-        limit: Runs of each job.
-        200: By job, newest first."""
-        semaphore = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES)
-        visibility = self._context.visibility(request)
-
-        async def ticks(name: str) -> list[TickSchema]:
-            job = resolve_job_name(self._mirror, name)
-            if not visibility.sees(job):
-                return []
-            async with semaphore:
-                executions, _ = await self._context.executions.page(ExecutionQuery(job=job), limit=limit)
-            return [_to_tick(execution) for execution in executions]
-
-        executions = await asyncio.gather(*(ticks(name) for name in names))
-        return dict(zip(names, executions, strict=True))
-
-    @route("GET /v1/jobs/{job}/history", Permission.VIEW, errors=[503])
-    async def history(
-        self, request: web.Request, stored: ExistingJob, limit: Annotated[int, integer(1, MAX_RUNS)] = 2000
-    ) -> JsonResponse[HistoryColumnsSchema]:
-        """The newest executions of a job as compact columns of equal length, newest first."""
-        name = stored.value.name
-        executions, complete = await self._context.executions.newest(ExecutionQuery(job=name), limit)
-        counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
-        response = respond(request, _to_columns(counted, more=not complete))
-        response.enable_compression()
-        return response
-
-
-def _to_tick(execution: Execution) -> TickSchema:
-    seconds = None
-    if execution.started is not None and execution.finished is not None:
-        seconds = (execution.finished - execution.started) / 1e9
-    return TickSchema(
-        id=execution.id,
-        state=execution.state,
-        at=time_or_null(execution.started or execution.fire or execution.group),
-        seconds=seconds,
-    )
-
-
-def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsSchema:
-    return HistoryColumnsSchema(
-        more=more,
-        id=[e.id for e in executions],
-        state=[e.state for e in executions],
-        attempt=[e.attempt for e in executions],
-        count=[e.count for e in executions],
-        fire=[_to_milliseconds(e.fire or e.group) for e in executions],
-        decided=[_to_milliseconds(e.decided) for e in executions],
-        started=[_to_milliseconds(e.started) for e in executions],
-        finished=[_to_milliseconds(e.finished) for e in executions],
-        start_delay=[None if e.start_delay is None else e.start_delay // MILLISECOND for e in executions],
-    )
-
-
-def _to_milliseconds(ns: TimeNs | None) -> int | None:
-    return ns // MILLISECOND if ns else None
-
-
-# ---- GET /v1/retention: how much the history keeps.
+    """How many ms after it was due each run started. Null for retries and for runs outside the schedule."""
 
 
 class RetentionSchema(msgspec.Struct, frozen=True):
@@ -151,24 +76,76 @@ class RetentionSchema(msgspec.Struct, frozen=True):
     """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
 
 
-class RetentionRoutes(ContextResource, tag="cluster"):
-    @route("GET /v1/retention", Permission.VIEW)
-    async def retention(self, request: web.Request) -> RetentionSchema:
+class HistoryRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/recent", Permission.VIEW, errors=[503])
+    async def recent(self, request: Request, names: JobNames, limit: _RecentLimit) -> dict[str, list[TickSchema]]:
+        """The latest executions of several jobs, in a compact form.
+
+        limit: Runs of each job.
+        200: By job, newest first."""
+        semaphore = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES)
+        visibility = self._visibility_of(request)
+
+        async def ticks(name: str) -> list[TickSchema]:
+            job = resolve_job_name(self._mirror, name)
+            if not visibility.sees(job):
+                return []
+            async with semaphore:
+                executions, _ = await self._executions.page(ExecutionQuery(job=job), limit=limit)
+            return [_to_tick(execution) for execution in executions]
+
+        executions = await asyncio.gather(*(ticks(name) for name in names))
+        return dict(zip(names, executions, strict=True))
+
+    @route("GET /v1/jobs/{job}/history", Permission.VIEW, errors=[503])
+    async def history(
+        self, request: Request, stored: ExistingJob, limit: Annotated[int, integer(1, MAX_RUNS)] = 2000
+    ) -> JsonResponse[HistoryColumnsSchema]:
+        """The newest executions of a job as compact columns of equal length, newest first."""
+        executions, complete = await self._executions.newest(ExecutionQuery(job=stored.value.name), limit)
+        counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
+        response = respond(request, _to_columns(counted, more=not complete))
+        response.enable_compression()
+        return response
+
+    @route("GET /v1/retention", Permission.VIEW, tag="cluster")
+    async def retention(self, request: Request) -> RetentionSchema:
         """How much the history keeps of each job, unless the job has limits of its own."""
         retention = default_retention(self._settings())
-        history = self._services.history
-        shape = RetentionSchema(
-            count=_limit_or_null(retention.count, UNLIMITED_RUNS),
+        return RetentionSchema(
+            count=None if retention.count >= UNLIMITED_RUNS else retention.count,
             age=seconds_or_null(retention.age),
             size=retention.size,
             failed_count=retention.failed_count,
             failed_age=seconds_or_null(retention.failed_age),
-            output=_limit_or_null(retention.output, UNLIMITED_AGE_OR_SIZE),
-            max_runs=history.max_runs,
-            max_output=history.max_output,
+            output=None if retention.output >= UNLIMITED_AGE_OR_SIZE else retention.output,
+            max_runs=self._history.max_runs,
+            max_output=self._history.max_output,
         )
-        return shape
 
 
-def _limit_or_null(amount: int, no_limit: int) -> int | None:
-    return None if amount >= no_limit else amount
+def _to_tick(execution: Execution) -> TickSchema:
+    seconds = None
+    if execution.started is not None and execution.finished is not None:
+        seconds = (execution.finished - execution.started) / 1e9
+    at = time_or_null(execution.started or execution.fire or execution.group)
+    return TickSchema(execution.id, execution.state, at, seconds)
+
+
+def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsSchema:
+    return HistoryColumnsSchema(
+        more=more,
+        id=[e.id for e in executions],
+        state=[e.state for e in executions],
+        attempt=[e.attempt for e in executions],
+        count=[e.count for e in executions],
+        fire=[_to_milliseconds(e.fire or e.group) for e in executions],
+        decided=[_to_milliseconds(e.decided) for e in executions],
+        started=[_to_milliseconds(e.started) for e in executions],
+        finished=[_to_milliseconds(e.finished) for e in executions],
+        start_delay=[None if e.start_delay is None else e.start_delay // MILLISECOND for e in executions],
+    )
+
+
+def _to_milliseconds(ns: TimeNs | None) -> int | None:
+    return ns // MILLISECOND if ns else None

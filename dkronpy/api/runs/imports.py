@@ -7,7 +7,7 @@ from functools import partial
 from typing import Annotated, Any, Final, cast
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
@@ -40,33 +40,31 @@ class ImportedSchema(msgspec.Struct, frozen=True):
 class ImportRoutes(ContextResource, tag="executions"):
     @route("POST /v1/jobs/{job}/executions", Permission.EDIT, errors=[409, 503, 507])
     async def add_executions(
-        self, request: web.Request, job: WritableJob, body: DeferredBody[_ImportBody], count: SwitchFlag
+        self, request: Request, job: WritableJob, body: DeferredBody[_ImportBody], count: SwitchFlag
     ) -> ImportedSchema:
         """Add finished executions from another system to the job's history. If one execution is invalid, none is
         written. Writing them again changes nothing.
 
-        count: Also count the executions in the job's counters and figures, each once. Send them in the order in which
+        count: Also add each execution once to the job's counters and statistics. Send them in the order in which
             they ended: one that ended before the last counted one is stored, but not counted."""
         name = job.name
         if name in self._mirror.clears or deleted_until(self._mirror, name) is not None:
             raise retry_later(f"the history of job {name!r} is being deleted: try again", status=409)
         executions, chunks = self._parse_executions(decode(await body()), name)
-        await self._services.history.write(executions, chunks)
+        await self._history.write(executions, chunks)
         self._auditor.record(author_of(request), AuditAction.IMPORTED, ObjectKind.RUN, name)
         if count:
             try:
                 async with asyncio.timeout(COUNT_TIMEOUT_SECONDS):
                     await self._catalog.requests.count_imported(name, executions)
             except TimeoutError:
-                raise retry_later(
-                    "the executions are stored, but no server leads and counts them: add them again, and each is "
-                    "counted once"
-                ) from None
+                problem = "the executions are stored, but no server leads and counts them"
+                raise retry_later(f"{problem}: add them again, and each is counted once") from None
         return ImportedSchema(len(executions))
 
     def _parse_executions(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
         if not isinstance(data, list):
-            raise invalid(("", "the body must be a JSON list of executions"))
+            raise invalid("", "the body must be a JSON list of executions")
         executions: list[Execution] = []
         chunks: list[OutputChunk] = []
         errors: list[tuple[str, str]] = []
@@ -75,9 +73,8 @@ class ImportRoutes(ContextResource, tag="executions"):
             try:
                 execution, chunk = parse_execution(item, job)
                 if execution.group > self._now():
-                    raise SpecError(
-                        [("group", "is in the future: write the time when the run was due, in ns since 1970")]
-                    )
+                    message = "is in the future: write the time when the run was due, in ns since 1970"
+                    raise SpecError([("group", message)])
                 if execution.key in in_flight:
                     raise SpecError([("", "can't be imported: the cluster is running it")])
             except SpecError as error:
@@ -88,5 +85,5 @@ class ImportRoutes(ContextResource, tag="executions"):
                 executions.append(execution)
                 chunks += [] if chunk is None else [chunk]
         if errors:
-            raise invalid(*errors[:MAX_IMPORT_ERRORS])
+            raise SpecError(errors[:MAX_IMPORT_ERRORS])
         return executions, chunks

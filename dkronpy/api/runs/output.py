@@ -9,7 +9,7 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from typing import Annotated, Final
 
-from aiohttp import web
+from aiohttp.web import Request, Response, StreamResponse
 
 from dkronpy.api.base.describe import STRING, HttpHeader, MediaTypes, schema_ref
 from dkronpy.api.base.parameters import Deferred, JobName
@@ -34,10 +34,11 @@ _READ_CHUNK_BYTES: Final = 1 << 18
 _LATE_OUTPUT_TIMEOUT_SECONDS: Final = 5.0
 """How many seconds a stream waits for the rest of the output after the execution has ended. The output is stored
 shortly after the end is known, or never if the node lost it."""
-_Offset = Annotated[int, with_default(integer(-(2**53)), 0), Alias("offset")]
+_Offset = Deferred[Annotated[int, with_default(integer(-(2**53)), 0), Alias("offset")]]
+_OUTPUT_PATH: Final = "/v1/jobs/{job}/executions/{execution}/output"
 _LAST_EVENT_ID: Final = HttpHeader("Last-Event-ID", "Resumes after the event with this id.")
 _OutputResponse = Annotated[
-    web.StreamResponse,
+    StreamResponse,
     MediaTypes({"text/plain": STRING, "text/event-stream": schema_ref("Event")}),
     HttpHeader("X-Output-Start", "The offset of the first returned byte: above `offset` if earlier bytes are gone."),
     HttpHeader("X-Output-Size", "The end of what is stored, in bytes."),
@@ -45,17 +46,9 @@ _OutputResponse = Annotated[
 
 
 class OutputRoutes(ContextResource, tag="executions"):
-    @route(
-        "GET /v1/jobs/{job}/executions/{execution}/output", Permission.OUTPUT, errors=[503], headers=[_LAST_EVENT_ID]
-    )
+    @route(f"GET {_OUTPUT_PATH}", Permission.OUTPUT, errors=[503], headers=[_LAST_EVENT_ID])
     async def get_output(
-        self,
-        request: web.Request,
-        name: JobName,
-        id: ExecutionId,
-        start: Deferred[_Offset],
-        follow: SwitchFlag,
-        times: SwitchFlag,
+        self, request: Request, name: JobName, id: ExecutionId, start: _Offset, follow: SwitchFlag, times: SwitchFlag
     ) -> _OutputResponse:
         """An execution's output, byte for byte, or a live stream of it.
 
@@ -75,10 +68,10 @@ class OutputRoutes(ContextResource, tag="executions"):
             if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
                 offset = int(resumed)
             return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
-        await self._context.executions.wait_for_output([execution])
+        await self._executions.wait_for_output([execution])
         return await self._send_stored(request, key, offset)
 
-    async def _send_stored(self, request: web.Request, key: ExecutionKey, offset: int) -> web.StreamResponse:
+    async def _send_stored(self, request: Request, key: ExecutionKey, offset: int) -> StreamResponse:
         """Return the stored output from the offset up to the first gap, byte for byte. A long one is sent in parts."""
         chunk = await self._read(key, offset)
         end = chunk.start + len(chunk.data)
@@ -89,8 +82,8 @@ class OutputRoutes(ContextResource, tag="executions"):
             "X-Output-Size": str(chunk.size),
         }
         if end >= chunk.size:
-            return web.Response(body=chunk.data, headers=headers)
-        response = web.StreamResponse(headers=headers)
+            return Response(body=chunk.data, headers=headers)
+        response = StreamResponse(headers=headers)
         await self._context.streams.begin(request, response)
         if request.method == "HEAD":
             return response
@@ -111,15 +104,14 @@ class OutputRoutes(ContextResource, tag="executions"):
         """Send the output in order, without gaps or repeats, then the record of the finished execution.
 
         An event's id is the offset at which to resume. An incomplete character is held back until its other bytes
-        arrive. With `times`, the time stamps come before the record, unless the output lacks its end or was
-        replaced."""
+        arrive. With `times`, the time stamps come before the record, unless the output is cut short or was replaced."""
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
         clock = asyncio.get_running_loop().time
         deadline = clock() + _LATE_OUTPUT_TIMEOUT_SECONDS
         with self._watch_execution(key) as changed:
             alive = True
             while alive:
-                execution = await self._context.executions.get(key)
+                execution = await self._executions.get(key)
                 has_ended = execution is None or execution.state.is_final
                 before = offset
                 while (chunk := await self._read(key, offset)).data:
@@ -166,11 +158,10 @@ class OutputRoutes(ContextResource, tag="executions"):
             await stream.write(encode_event("output", encode({"offset": offset, "data": text}), str(next_offset)))
 
     async def _read(self, key: ExecutionKey, offset: int) -> StoredOutput:
-        return await self._services.history.read_output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
+        return await self._history.read_output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
 
 
 def _encode_times(execution: Execution) -> bytes:
-    """Return the data of the event `times`."""
     decoded = OutputMarks.decode(execution.output_marks)
     marks = [{"line": line, "time": format_rfc3339(second * SECOND)} for line, second in decoded.marks]
     return encode({"lines": decoded.lines, "precision_seconds": decoded.step, "marks": marks})

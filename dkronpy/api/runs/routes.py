@@ -8,15 +8,15 @@ from enum import StrEnum
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import Doc, schema_ref
-from dkronpy.api.base.parameters import Deferred, InPath, JobName
-from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond
+from dkronpy.api.base.parameters import InPath, JobName
+from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond, respond_counted
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.executions import MAX_RUN_ID, LastLineFlag, OutputSizeLimit, describe_with_output, output_tail
+from dkronpy.api.runs.executions import MAX_RUN_ID, DeferredLimit, LastLineFlag, describe_with_output, output_tail
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
@@ -36,8 +36,6 @@ def _parse_run_id(text: str) -> int:
 
 
 class RunProgress(StrEnum):
-    """How far a run has come."""
-
     WAITING = "waiting"
     """It is still a trigger, or waits for its turn or for a node."""
     RUNNING = "running"
@@ -61,17 +59,11 @@ class RunResultSchema(msgspec.Struct, frozen=True):
 class RunRoutes(ContextResource, tag="executions"):
     @route("GET /v1/jobs/{job}/runs/{run}", Permission.VIEW, errors=[503])
     async def get_run(
-        self,
-        request: web.Request,
-        name: JobName,
-        id: _RunInPath,
-        limit: Deferred[OutputSizeLimit],
-        last_line: LastLineFlag,
+        self, request: Request, name: JobName, id: _RunInPath, limit: DeferredLimit, last_line: LastLineFlag
     ) -> RunResultSchema:
         """How far a run has come, and its executions. Every run is found from the moment it is triggered.
 
-        An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used
-        again."""
+        An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused."""
         group = _parse_run_id(id)
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
@@ -82,15 +74,14 @@ class RunRoutes(ContextResource, tag="executions"):
         tail = output_tail(limit(), len(found))
         executions = await describe_with_output(self._context, request, found, tail, last_line)
         run = Run(found) if found else None
-        return RunResultSchema(
-            name, group, str(group), _progress_of(run), run is not None and run.succeeded, executions
-        )
+        success = run is not None and run.succeeded
+        return RunResultSchema(name, group, str(group), _progress_of(run), success, executions)
 
     async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
         if (name, group) in self._mirror.triggers:
             return ()
-        executions, _ = await self._context.executions.newest(ExecutionQuery(job=name, group=group))
+        executions, _ = await self._executions.newest(ExecutionQuery(job=name, group=group))
         return executions or None
 
 
@@ -127,18 +118,18 @@ class TriggerSchema(msgspec.Struct, frozen=True):
 
 class TriggerRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/triggers", Permission.VIEW)
-    async def triggers(self, request: web.Request) -> CountedList[TriggerSchema]:
+    async def triggers(self, request: Request) -> CountedList[TriggerSchema]:
         """The triggers of all jobs whose runs have not started, the earliest first."""
-        return self._list(request, self._context.visibility(request).jobs)
+        return self._list(request, self._visibility_of(request).jobs)
 
     @route("GET /v1/jobs/{job}/triggers", Permission.VIEW)
-    async def job_triggers(self, request: web.Request, name: JobName) -> CountedList[TriggerSchema]:
+    async def job_triggers(self, request: Request, name: JobName) -> CountedList[TriggerSchema]:
         """A job's triggers whose runs have not started, the earliest first."""
         self._context.require_job(name)
         return self._list(request, [name])
 
     @route("DELETE /v1/jobs/{job}/triggers/{group}", Permission.RUN, errors=[409, 503, 507])
-    async def cancel_trigger(self, request: web.Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerSchema]:
+    async def cancel_trigger(self, request: Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerSchema]:
         """Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
 
         200: The cancelled trigger.
@@ -148,7 +139,7 @@ class TriggerRoutes(ContextResource, tag="jobs"):
         trigger = self._mirror.triggers.get((name, group))
         if trigger is None:
             raise HttpError(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
-        shape = _describe_trigger(name, group, trigger.value)
+        body = _describe_trigger(name, group, trigger.value)
         # A run that never got a node is recorded as attempt 0 without a node's name.
         key = (name, group, 0, "")
         await self._catalog.requests.cancel(name, group, by=author_of(request))
@@ -156,20 +147,20 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             async with asyncio.timeout(CANCEL_TIMEOUT_SECONDS):
                 await self._mirror.wait_until_absent(self._mirror.keys.kill, key)
         except TimeoutError:
-            return respond(request, shape, status=202)
-        ended = await self._context.executions.get(key)
+            return respond(request, body, status=202)
+        ended = await self._executions.get(key)
         if ended is None or ended.reason != Reason.CANCELLED:
             raise HttpError(409, "the run started before it could be cancelled: see the job's executions")
-        return respond(request, shape)
+        return respond(request, body)
 
-    def _list(self, request: web.Request, names: Iterable[str]) -> CountedList[TriggerSchema]:
+    def _list(self, request: Request, names: Iterable[str]) -> CountedList[TriggerSchema]:
         jobs = {name: self._mirror.jobs[name].value for name in names}
         waiting = [
             _describe_trigger(name, group, stored.value)
             for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
             if name in jobs and stored.value.since >= jobs[name].created
         ]
-        return respond(request, waiting, headers={"X-Total-Count": str(len(waiting))})
+        return respond_counted(request, waiting)
 
 
 def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSchema:

@@ -14,9 +14,8 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.base.pages import REVALIDATE, redirect_to_dashboard
 from dkronpy.api.base.parameters import PathText
-from dkronpy.api.base.requests import matches_etag
+from dkronpy.api.base.requests import REVALIDATE, matches_etag, redirect_to_dashboard
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Permission
 
@@ -43,8 +42,6 @@ _DYNAMIC_IMPORT_PATTERN: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)"
 
 @dataclass(frozen=True)
 class StaticFile:
-    """One file with its entity tag."""
-
     media_type: str
     body: bytes
     etag: str
@@ -81,12 +78,10 @@ class StaticFiles:
         self.folder: Final = digest.hexdigest()[:16]
         self._files: Final = {path: _make_file(path, body) for path, body in bodies.items()}
         links = "\n".join(f'<link rel="modulepreload" href="{self.folder}/{path}">' for path in first)
-        self.page: Final = _make_file(
-            "index.html", page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
-        )
+        page = page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
+        self.page: Final = _make_file("index.html", page)
 
     def get(self, path: str) -> StaticFile | None:
-        """Return the file at a path within the folder."""
         return self._files.get(path)
 
 
@@ -121,18 +116,9 @@ def _flatten_imports(
 
 # ---- The routes of the dashboard. Its files are public, so they need no token.
 
-CONTENT_SECURITY_POLICY: Final = "; ".join(
-    (
-        "default-src 'none'",
-        "script-src 'self'",
-        "style-src 'self'",
-        "img-src 'self' data:",
-        "connect-src 'self'",
-        "base-uri 'none'",
-        "form-action 'none'",
-        "frame-ancestors 'none'",
-        "require-trusted-types-for 'script'",
-    )
+CONTENT_SECURITY_POLICY: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
 """Load nothing from other sites, run no inline scripts, and let no other page embed this one."""
 _HEADERS: Final = {

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import InBody
-from dkronpy.api.base.responses import HttpError, invalid
+from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
@@ -27,6 +27,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_duration_with_unit
 from dkronpy.features.drill.model import (
@@ -129,7 +130,7 @@ class DrillResultSchema(msgspec.Struct, frozen=True):
 @dataclass(eq=False, repr=False)
 class DrillRoutes(ContextResource, tag="cluster"):
     _ask_server: Callable[[Member, FaultInjection | None], Awaitable[DrillServerStatus]]
-    """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
+    """Returns a server's status, and tells it to inject the fault, if one is given. Raises ConnectionError."""
 
     def _servers(self) -> dict[str, Member]:
         """Return the servers that have not left, by name."""
@@ -137,7 +138,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
         return {m.name: m for m in members if m.is_server and m.status in EXPECTED_STATUSES}
 
     async def _poll_server(self, server: Member, injection: FaultInjection | None = None) -> DrillServerStatus:
-        """Return a server's condition. A server that does not respond gets a condition with that problem."""
+        """Return a server's status. A server that does not respond gets a status with that problem."""
         if not server.is_alive:
             return DrillServerStatus(0, ("it is not alive",))
         try:
@@ -151,7 +152,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
     # ---- the beginning
 
     @route("POST /v1/drill", Permission.ADMIN, errors=[409, 503, 507])
-    async def drill(self, request: web.Request, body: _DrillBody) -> DrillSchema:
+    async def drill(self, request: Request, body: _DrillBody) -> DrillSchema:
         """Kill or freeze the leader's agent in about three seconds. It comes back by itself.
 
         Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three
@@ -163,57 +164,51 @@ class DrillRoutes(ContextResource, tag="cluster"):
         dry_run: Only say what would happen."""
         fault, frozen, expected_leader, dry_run = _parse_request(body)
         servers = self._servers()
-        conditions = await self._poll_servers(servers)
-        leader, epoch = self._require_ready_leader(conditions)
+        statuses = await self._poll_servers(servers)
+        leader, epoch = self._require_ready_leader(statuses)
         if expected_leader and expected_leader != leader:
             raise HttpError(409, f"{leader} leads now, not {expected_leader[:200]}: begin the drill again")
         now = self._now()
         injection = FaultInjection(fault, leader, epoch, now - now % SECOND + FAULT_DELAY_NS, frozen)
-        no_probe = self._find_probe_obstacle(injection, conditions)
+        no_probe = self._find_probe_obstacle(injection, statuses)
         if not dry_run:
             await self._schedule_fault(servers[leader], injection, author_of(request), probing=not no_probe)
-        shape = DrillSchema(
+        return DrillSchema(
             fault=fault,
             node=leader,
-            pid=conditions[leader].pid,
+            pid=statuses[leader].pid,
             at=format_rfc3339(injection.at),
             duration=format_duration(frozen),
-            supervisor=conditions[leader].supervisor,
+            supervisor=statuses[leader].supervisor,
             others=[name for name in servers if name != leader],
             probe=DRILL_JOB_NAME,
             no_probe=no_probe,
         )
-        return shape
 
-    def _require_ready_leader(self, conditions: Mapping[str, DrillServerStatus]) -> tuple[str, int]:
+    def _require_ready_leader(self, statuses: Mapping[str, DrillServerStatus]) -> tuple[str, int]:
         """Return the leader and its epoch. Raises HttpError 409 if the cluster is not ready for a drill."""
-        mirror = self._mirror
         leader = self._cluster.leader()
-        if (probe := mirror.jobs.get(DRILL_JOB_NAME)) is not None:
+        if (probe := self._mirror.jobs.get(DRILL_JOB_NAME)) is not None:
             if injection_of(probe.value) is None:
                 raise HttpError(409, f"a drill needs the name of the job {DRILL_JOB_NAME}: give that job another name")
-            raise HttpError(
-                409, f"another drill is under way: wait for it, or end it by deleting the job {DRILL_JOB_NAME}"
-            )
-        if len(conditions) < 2:
+            fix = f"wait for it, or end it by deleting the job {DRILL_JOB_NAME}"
+            raise HttpError(409, f"another drill is under way: {fix}")
+        if len(statuses) < 2:
             raise HttpError(409, "the cluster has no other server that could take over: add servers first")
         if (pause := self._context.shown_pause) is not None and pause.is_active:
             raise HttpError(409, "all scheduling is paused, so a drill would show nothing: resume it first")
-        if faults := [f"{name}: {fault}" for name, condition in conditions.items() for fault in condition.faults]:
+        if faults := [f"{name}: {fault}" for name, status in statuses.items() for fault in status.faults]:
             raise HttpError(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")
-        if leader is None or leader not in conditions or mirror.epoch is None:
+        if leader is None or leader not in statuses or self._mirror.epoch is None:
             raise HttpError(409, "no server leads at the moment: try again")
-        if conditions[leader].pid == 1:
-            raise HttpError(
-                409,
-                f"the agent of {leader} is process 1 of its container, which can't be killed or frozen from inside: "
-                "start it under an init such as tini",
-            )
-        return leader, mirror.epoch.value.epoch
+        if statuses[leader].pid == 1:
+            problem = "is process 1 of its container, which can't be killed or frozen from inside"
+            raise HttpError(409, f"the agent of {leader} {problem}: start it under an init such as tini")
+        return leader, self._mirror.epoch.value.epoch
 
-    def _find_probe_obstacle(self, injection: FaultInjection, conditions: Mapping[str, DrillServerStatus]) -> str:
+    def _find_probe_obstacle(self, injection: FaultInjection, statuses: Mapping[str, DrillServerStatus]) -> str:
         """Return why the probe can't run throughout the drill; "" if it can."""
-        usable = {name: condition for name, condition in conditions.items() if name not in self._mirror.drains}
+        usable = {name: status for name, status in statuses.items() if name not in self._mirror.drains}
         if not usable.keys() - {injection.node}:
             return "the other servers are drained"
         if excluded := self._context.exclusions.find(build_probe_job(injection, disabled=False), injection.at):
@@ -222,23 +217,20 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
     async def _schedule_fault(self, leader: Member, injection: FaultInjection, author: str, *, probing: bool) -> None:
         """Create the probe, and tell the leader when to inject the fault. Raises HttpError and StoreError."""
-        catalog = self._catalog
         try:
-            await catalog.jobs.put(build_probe_job(injection, disabled=not probing), by=author, expect=0)
+            await self._catalog.jobs.put(build_probe_job(injection, disabled=not probing), by=author, expect=0)
         except EditConflictError:
             raise HttpError(409, "another drill has just begun: wait for it") from None
-        detail = (
-            f"{injection.fault} for {format_duration(injection.frozen)}" if injection.frozen else injection.fault.value
-        )
-        catalog.auditor.record(author, AuditAction.DRILLED, ObjectKind.NODE, leader.name, detail)
+        duration = f" for {format_duration(injection.frozen)}" if injection.frozen else ""
+        self._auditor.record(author, AuditAction.DRILLED, ObjectKind.NODE, leader.name, f"{injection.fault}{duration}")
         if faults := (await self._poll_server(leader, injection)).faults:
-            await catalog.jobs.delete(DRILL_JOB_NAME, by=author)  # Without the probe, the leader injects no fault.
+            await self._catalog.jobs.delete(DRILL_JOB_NAME, by=author)  # Without the probe, no fault is injected.
             raise HttpError(409, f"the drill is called off. {leader.name}: {'; '.join(faults)}")
 
     # ---- the result
 
     @route("GET /v1/drill", Permission.ADMIN, errors=[404, 409, 503])
-    async def drill_result(self, request: web.Request) -> DrillResultSchema | None:
+    async def drill_result(self, request: Request) -> DrillResultSchema | None:
         """What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
 
         200: The drill is over.
@@ -249,8 +241,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
             raise HttpError(404, "no drill is under way")
         if now < injection.at + injection.frozen:
             return None
-        conditions = await self._poll_servers(self._servers())
-        target = conditions.get(injection.node, DrillServerStatus(0))
+        statuses = await self._poll_servers(self._servers())
+        target = statuses.get(injection.node, DrillServerStatus(0))
         if target.spared:
             raise HttpError(409, f"the drill was called off, and {injection.node} is unharmed: {target.spared}")
         is_back = target.awake > injection.at and not target.faults
@@ -259,10 +251,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
         if now < until:
             return None
 
-        executions, _ = await self._context.executions.newest(ExecutionQuery(since=since))
-        probe_starts = [
-            (fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until
-        ]
+        executions, _ = await self._executions.newest(ExecutionQuery(since=since))
+        probe_starts = [(fire, name) for name, one in statuses.items() for fire in one.ledger if since < fire <= until]
         jobs = await self._collect_evidence(since, until, executions, probe_starts)
         findings = [finding async for evidence in cooperatively(jobs) for finding in find_anomalies(evidence)]
         if now < until + SETTLE_TIMEOUT_NS and any(finding.may_still_start for finding in findings):
@@ -271,12 +261,11 @@ class DrillRoutes(ContextResource, tag="cluster"):
         starts = (execution.started for execution in executions if execution.started is not None)
         assert self._mirror.epoch is not None, "a server has led"
         epoch = self._mirror.epoch.value
-        shape = DrillResultSchema(
+        return DrillResultSchema(
             fault=injection.fault,
             node=injection.node,
             at=format_rfc3339(injection.at),
-            passed=is_back
-            and not any(finding.anomaly in (FireAnomaly.MISSED, FireAnomaly.TWICE) for finding in findings),
+            passed=is_back and not any(one.anomaly in (FireAnomaly.MISSED, FireAnomaly.TWICE) for one in findings),
             leader=epoch.node,
             leader_changes=epoch.epoch - injection.epoch,
             takeover_seconds=_to_seconds(epoch.claimed - injection.at) if epoch.epoch > injection.epoch else None,
@@ -286,9 +275,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
             jobs=len(jobs),
             fires=sum(len(evidence.due) for evidence in jobs),
             witnessed=len(probe_starts),
-            **{mishap.value: _group_by_job(one for one in findings if one.anomaly is mishap) for mishap in FireAnomaly},
+            **{kind.value: _group_by_job(one for one in findings if one.anomaly is kind) for kind in FireAnomaly},
         )
-        return shape
 
     async def _collect_evidence(
         self, since: TimeNs, until: TimeNs, executions: Sequence[Execution], probe_starts: Sequence[tuple[int, str]]
@@ -302,9 +290,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
             job = stored.value
             if due := list(self._expected_fires(job, since, until)):
                 kept = min(job.retention.count or self._settings().retention_count, MAX_RUNS_PER_JOB)
-                evidence.append(
-                    DrillEvidence(job, due, by_job[job.name], kept, probe_starts if job.name == DRILL_JOB_NAME else ())
-                )
+                starts = probe_starts if job.name == DRILL_JOB_NAME else ()
+                evidence.append(DrillEvidence(job, due, by_job[job.name], kept, starts))
         return evidence
 
     def _expected_fires(self, job: Job, since: TimeNs, until: TimeNs) -> Iterator[TimeNs]:
@@ -317,9 +304,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
     async def _find_lost_runs(self, injection: FaultInjection) -> list[FireFinding]:
         """Return the runs that were lost since the fault, however long before it they began."""
-        lost, _ = await self._context.executions.newest(
-            ExecutionQuery(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS
-        )
+        lost, _ = await self._executions.newest(ExecutionQuery(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS)
         return [
             FireFinding(FireAnomaly.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
             for run in reversed(lost)
@@ -329,7 +314,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
 
 def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str, bool]:
     """Return the fault, how long it lasts, the expected leader, and whether it is a dry run. Unknown fields are errors,
-    because a misspelt `dry_run` would kill a server. Raises HttpError 400."""
+    because a misspelt `dry_run` would kill a server. Raises SpecError."""
     errors = [(name[:80], f"unknown field; there are {', '.join(_FIELDS)}") for name in body if name not in _FIELDS]
     fault, duration, node, dry_run = map(body.get, _FIELDS)
     frozen = DEFAULT_FREEZE_NS if fault == DrillFault.FREEZE else 0
@@ -348,7 +333,7 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str
     if not isinstance(dry_run, bool | None):
         errors.append(("dry_run", "must be true or false"))
     if errors:
-        raise invalid(*errors)
+        raise SpecError(errors)
     return DrillFault(fault), frozen, node or "", bool(dry_run)
 
 

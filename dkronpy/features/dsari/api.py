@@ -6,13 +6,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.routing import Resource, route
-from dkronpy.api.base.schemas import (
-    Timestamp,
-    time_or_null,
-)
+from dkronpy.api.base.schemas import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.features.dsari.model import SourceReport, SourceState
 
@@ -39,7 +36,7 @@ class SourceRoutes(Resource, tag="jobs"):
     _sources: Callable[[], Sequence[SourceReport]]
 
     @route("GET /v1/sources", Permission.VIEW_ALL)
-    async def sources(self, request: web.Request) -> list[SourceSchema]:
+    async def sources(self, request: Request) -> list[SourceSchema]:
         """This server's job directory and its state. Returns a list with the directory, or an empty list."""
         return [_describe_source(report) for report in self._sources()]
 

@@ -1,5 +1,4 @@
-"""/v1/standby: the routes of a standby pair, in which a second cluster copies the jobs of the first and can take
-over."""
+"""/v1/standby: the routes of a standby pair, whose second cluster copies the first one's jobs and can take over."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import MediaTypes
@@ -25,10 +24,8 @@ from dkronpy.features.standby.model import Pairing, Promotion, SyncRequest
 from dkronpy.features.standby.store import PairingWriter, build_sync_response, pairing_of
 
 TAKEOVER_TIMEOUT_SECONDS: Final = 25.0
-
-_UNPAIRED: Final = Pairing("")
 _SyncBody = Annotated[bytes, InBody({"type": "object"}, read_body, required=True)]
-_SyncResponse = Annotated[web.Response, MediaTypes({"application/json": {"type": "object"}})]
+_SyncResponse = Annotated[Response, MediaTypes({"application/json": {"type": "object"}})]
 
 
 class StandbySchema(msgspec.Struct, frozen=True):
@@ -40,8 +37,7 @@ class StandbySchema(msgspec.Struct, frozen=True):
     other: list[str]
     """The setting `standby-of`."""
     after: str
-    """How long the other cluster must be unreachable before a standby takes over; empty if it only does so on
-    command."""
+    """How long the other cluster must be unreachable before a standby takes over; empty if it needs a command."""
     copied_at: Timestamp | None
     """When a standby made its newest complete copy."""
     switching: bool
@@ -59,17 +55,16 @@ class StandbyRoutes(ContextResource, tag="cluster"):
     @property
     def _own_pairing(self) -> Pairing:
         pairing = pairing_of(self._mirror)
-        return _UNPAIRED if pairing is None else pairing.value
+        return Pairing("") if pairing is None else pairing.value
 
     @route("GET /v1/standby", Permission.SIGN_IN)
-    async def standby(self, request: web.Request) -> StandbySchema:
+    async def standby(self, request: Request) -> StandbySchema:
         """Whether this cluster schedules or stands by for another one.
 
-        A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start
-        runs."""
+        A standby answers 409 to requests that start runs or change jobs, calendars, groups, settings or the pause."""
         pairing = self._own_pairing
         settings = self._settings()
-        shape = StandbySchema(
+        return StandbySchema(
             standby=pairing.standby,
             since=time_or_null(pairing.since),
             by=pairing.by,
@@ -78,12 +73,11 @@ class StandbyRoutes(ContextResource, tag="cluster"):
             copied_at=time_or_null(pairing.copied if pairing.standby else 0),
             switching=not _is_settled(pairing),
             trouble=pairing.trouble,
-            missing=list(pairing.missing) if self._context.visibility(request).unlimited else [],
+            missing=list(pairing.missing) if self._visibility_of(request).unlimited else [],
         )
-        return shape
 
     @route("POST /v1/standby/promote", Permission.ADMIN, errors=[400, 409, 503, 507])
-    async def promote(self, request: web.Request, force: QueryFlag) -> StandbySchema:
+    async def promote(self, request: Request, force: QueryFlag) -> StandbySchema:
         """Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
 
         force: Take over even if the other cluster answers but can't be stopped.
@@ -91,15 +85,12 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         await self._pairings.request_promotion(Promotion(author_of(request), force))
         await self._wait_until_settled()
         if (pairing := self._own_pairing).standby and _is_settled(pairing):
-            raise HttpError(
-                409,
-                f"the other cluster may be running the jobs, and can't be stopped: {pairing.trouble}. To take over "
-                "anyway: dkron standby promote --force (?force=true)",
-            )
+            problem = f"the other cluster may be running the jobs, and can't be stopped: {pairing.trouble}"
+            raise HttpError(409, f"{problem}. To take over anyway: dkron standby promote --force (?force=true)")
         return await self.standby(request)
 
     @route("POST /v1/standby/follow", Permission.ADMIN, errors=[409, 503, 507])
-    async def follow_other(self, request: web.Request) -> StandbySchema:
+    async def follow_other(self, request: Request) -> StandbySchema:
         """Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`."""
         if not self._settings().standby_of:
             raise HttpError(409, "there is no cluster to follow: start every server with --standby-of URL")
@@ -108,21 +99,20 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         return await self.standby(request)
 
     @route("POST /v1/standby/exchange", Permission.ADMIN, errors=[503, 507])
-    async def exchange(self, request: web.Request, body: _SyncBody) -> _SyncResponse:
+    async def exchange(self, request: Request, body: _SyncBody) -> _SyncResponse:
         """Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes
         over. Returns the role of this cluster, and its records. Secrets are encrypted."""
         try:
             sync_request = msgspec.json.decode(body, type=SyncRequest)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise invalid(("", f"only the leader of another cluster sends this request: {error}")) from None
-        mirror = self._mirror
-        if mirror.fault is not None or self._cluster.leader() is None:
-            raise retry_later(mirror.fault or "no server leads")
-        if pairing_of(mirror) is None and self._settings().standby_of:
+            raise invalid("", f"only the leader of another cluster sends this request: {error}") from None
+        if self._mirror.fault is not None or self._cluster.leader() is None:
+            raise retry_later(self._mirror.fault or "no server leads")
+        if pairing_of(self._mirror) is None and self._settings().standby_of:
             raise retry_later("its leader has yet to find out whether it stands by")
         # If the other cluster has taken over, this one has to stand by before it responds.
         await self._pairings.step_down_if_needed(sync_request.stance)
-        return respond(request, build_sync_response(mirror, self._own_pairing, sync_request, self._now()))
+        return respond(request, build_sync_response(self._mirror, self._own_pairing, sync_request, self._now()))
 
     async def _wait_until_settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""

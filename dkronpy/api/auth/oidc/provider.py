@@ -55,12 +55,7 @@ class _OAuthErrorBody(msgspec.Struct):
 
 
 async def fetch_json(
-    url: str,
-    response_type: type[_Response],
-    ca_file: Path | None,
-    *,
-    headers: Mapping[str, str] | None = None,
-    form: str | None = None,
+    url: str, schema: type[_Response], ca_file: Path | None, headers: Mapping[str, str] | None = None, form: str = ""
 ) -> _Response:
     """Send a GET, or with a `form` a POST, and return the decoded response. Raises ProviderError."""
     where = f"the identity provider at {urlsplit(url).netloc}"
@@ -68,6 +63,7 @@ async def fetch_json(
         tls = await asyncio.to_thread(default_context, ca_file)
     except OSError as error:
         raise ProviderError(f"oidc-ca-file {ca_file} can't be used: {error.strerror or error}") from None
+    method = "POST" if form else "GET"
     try:
         async with (
             aiohttp.ClientSession(
@@ -78,7 +74,7 @@ async def fetch_json(
                 max_field_size=MAX_HEADER_BYTES,
             ) as session,
             session.request(
-                "GET" if form is None else "POST", url, data=form, headers=headers, ssl=tls, allow_redirects=False
+                method, url, data=form or None, headers=headers, ssl=tls, allow_redirects=False
             ) as response,
         ):
             body = await response.content.read(_MAX_BODY_BYTES)
@@ -96,19 +92,19 @@ async def fetch_json(
     if response.status != 200:
         raise _parse_error(f"{where} answered {response.status}", body)
     try:
-        return msgspec.json.decode(body, type=response_type)
+        return msgspec.json.decode(body, type=schema)
     except msgspec.DecodeError as error:
         raise ProviderError(f"{where} gave an answer at {urlsplit(url).path} that can't be used: {error}") from None
 
 
-def _parse_error(answer: str, body: bytes) -> ProviderError:
+def _parse_error(summary: str, body: bytes) -> ProviderError:
     try:
         refusal = msgspec.json.decode(body, type=_OAuthErrorBody)
     except msgspec.DecodeError:
-        return ProviderError(answer)
+        return ProviderError(summary)
     reason = ": ".join(filter(None, (refusal.error, refusal.error_description)))
     kind = GrantRefusedError if refusal.error == "invalid_grant" else ProviderError
-    return kind(f"{answer}: {reason[:300]}" if reason else answer)
+    return kind(f"{summary}: {reason[:300]}" if reason else summary)
 
 
 # ---- The provider's metadata and tokens.
@@ -119,19 +115,7 @@ MIN_KEY_FETCH_INTERVAL_SECONDS: Final = 10.0
 """Requests for the provider's keys are limited, because anybody can send a token that names an unknown key."""
 MAX_LOGOUT_AGE_SECONDS: Final = 600
 """An older logout token ends no sessions, so that it can't be replayed."""
-_ALGORITHMS: Final = [
-    "RS256",
-    "RS384",
-    "RS512",
-    "PS256",
-    "PS384",
-    "PS512",
-    "ES256",
-    "ES384",
-    "ES512",
-    "Ed25519",
-    "EdDSA",
-]
+_ALGORITHMS: Final = ["Ed25519", "EdDSA", *(f"{kind}{bits}" for kind in ("RS", "PS", "ES") for bits in (256, 384, 512))]
 """The signature algorithms that need no shared secret."""
 _LOGOUT_EVENT: Final = "http://schemas.openid.net/event/backchannel-logout"
 OFFLINE_SCOPE: Final = "offline_access"
@@ -188,6 +172,8 @@ class OidcClient:
 
     def __init__(self, settings: Settings, now: Callable[[], TimeNs]) -> None:
         self.settings: Final = settings
+        self._client_id = settings.oidc_client_id
+        self._wants_offline = OFFLINE_SCOPE in settings.oidc_scopes
         self._ca_file = settings.oidc_ca_file
         self._now = now
         self._metadata: OidcMetadata | None = None
@@ -198,17 +184,12 @@ class OidcClient:
     async def sign_in_url(self, attempt: SignInAttempt, redirect_url: str) -> str:
         """Return the URL of the provider's sign-in page. Raises ProviderError."""
         provider = await self._get_metadata()
+        scope = " ".join(self.settings.oidc_scopes)
         client = OAuth2Client(
-            None,
-            self.settings.oidc_client_id,
-            scope=" ".join(self.settings.oidc_scopes),
-            redirect_uri=redirect_url,
-            code_challenge_method="S256",
+            None, self._client_id, scope=scope, redirect_uri=redirect_url, code_challenge_method="S256"
         )
         await asyncio.to_thread(self._read_secret)  # An unreadable secret is reported before the user signs in.
-        prompt = (
-            "consent" if OFFLINE_SCOPE in self.settings.oidc_scopes else None
-        )  # OpenID Connect demands it for that scope
+        prompt = "consent" if self._wants_offline else None  # OpenID Connect demands this for offline access.
         url, _ = client.create_authorization_url(
             provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce, prompt=prompt
         )
@@ -222,11 +203,7 @@ class OidcClient:
         if not tokens.id_token:
             raise ProviderError("the identity provider's answer has no id_token: add openid to oidc-scopes")
         token = await self._verify_token(tokens.id_token)
-        expected = {
-            "nonce": attempt.nonce,
-            "client_id": self.settings.oidc_client_id,
-            "access_token": tokens.access_token,
-        }
+        expected = {"nonce": attempt.nonce, "client_id": self._client_id, "access_token": tokens.access_token}
         claims = CodeIDToken(token.claims, token.header, self._required_claims(), expected)
         try:
             claims.validate(self._now() // SECOND, MAX_CLOCK_SKEW_SECONDS)
@@ -237,9 +214,7 @@ class OidcClient:
         extra = None if is_complete else await self._fetch_userinfo(tokens)
         if extra is not None and extra.get("sub") != claims["sub"]:
             raise ProviderError("the identity provider mixed up two people: sign in again")
-        is_offline = (
-            OFFLINE_SCOPE in self.settings.oidc_scopes and OFFLINE_SCOPE in (tokens.scope or OFFLINE_SCOPE).split()
-        )
+        is_offline = self._wants_offline and OFFLINE_SCOPE in (tokens.scope or OFFLINE_SCOPE).split()
         return OidcIdentity({**(extra or {}), **claims}, tokens.id_token, (is_offline and tokens.refresh_token) or "")
 
     async def refresh(self, refresh_token: str) -> OidcTokens:
@@ -263,20 +238,14 @@ class OidcClient:
         url = (await self._get_metadata()).userinfo_endpoint
         if not (url and grant.access_token):
             return None
-        return await fetch_json(
-            url, dict[str, Any], self._ca_file, headers={"Authorization": f"Bearer {grant.access_token}"}
-        )
+        return await fetch_json(url, dict[str, Any], self._ca_file, {"Authorization": f"Bearer {grant.access_token}"})
 
     async def sign_out_url(self, id_token: str, redirect_url: str) -> str | None:
         """Return the URL of the provider's sign-out page, or None if it has none. Raises ProviderError."""
         provider = await self._get_metadata()
         if not provider.end_session_endpoint:
             return None
-        query = {
-            "id_token_hint": id_token,
-            "client_id": self.settings.oidc_client_id,
-            "post_logout_redirect_uri": redirect_url,
-        }
+        query = {"id_token_hint": id_token, "client_id": self._client_id, "post_logout_redirect_uri": redirect_url}
         separator = "&" if "?" in provider.end_session_endpoint else "?"
         return f"{provider.end_session_endpoint}{separator}{urlencode(query)}"
 
@@ -284,10 +253,9 @@ class OidcClient:
         """Return the subject and the session id in a logout token. One of them may be empty. Raises ProviderError."""
         token = await self._verify_token(logout_token)
         now = self._now() // SECOND
+        registry = JWTClaimsRegistry(now, MAX_CLOCK_SKEW_SECONDS, **self._required_claims(), iat={"essential": True})
         try:
-            JWTClaimsRegistry(now, MAX_CLOCK_SKEW_SECONDS, **self._required_claims(), iat={"essential": True}).validate(
-                token.claims
-            )
+            registry.validate(token.claims)
         except JoseError as error:
             raise _invalid_token(error) from None
         events = token.claims.get("events")
@@ -305,23 +273,23 @@ class OidcClient:
         """Call the token endpoint. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header. Some
         providers don't decode them, so after a refusal they are sent unencoded."""
 
-        async def ask(form: str, **headers: str) -> OidcTokens:
+        async def post(form: str, **headers: str) -> OidcTokens:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
             return await fetch_json(provider.token_endpoint, OidcTokens, self._ca_file, headers=headers, form=form)
 
-        client = self.settings.oidc_client_id
+        client = self._client_id
         secret = await asyncio.to_thread(self._read_secret)
         offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
         if not secret or "client_secret_basic" not in offered:
             login = {"client_id": client} | ({"client_secret": secret} if secret else {})
-            return await ask(f"{form}&{urlencode(login)}")
+            return await post(f"{form}&{urlencode(login)}")
         encoded = quote(client, safe=""), quote(secret, safe="")
         try:
-            return await ask(form, Authorization=aiohttp.encode_basic_auth(*encoded))
+            return await post(form, Authorization=aiohttp.encode_basic_auth(*encoded))
         except ProviderError as error:
             if isinstance(error, ProviderDownError | GrantRefusedError) or encoded == (client, secret) or ":" in client:
                 raise
-        return await ask(form, Authorization=aiohttp.encode_basic_auth(client, secret))
+        return await post(form, Authorization=aiohttp.encode_basic_auth(client, secret))
 
     def _read_secret(self) -> str:
         path = self.settings.oidc_client_secret_file
@@ -340,14 +308,15 @@ class OidcClient:
             metadata = await fetch_json(url, OidcMetadata, self._ca_file)
             if metadata.issuer != issuer:
                 raise ProviderError(f"the identity provider calls itself {metadata.issuer!r}: set oidc-issuer to that")
-            self._metadata, self._metadata_fetched_at = metadata, time.monotonic()
+            self._metadata = metadata
+            self._metadata_fetched_at = time.monotonic()
         return self._metadata
 
     def _required_claims(self) -> dict[str, ClaimsOption]:
         """Return the claims that every token must have: this provider as issuer, and this cluster as audience."""
         return {
             "iss": {"essential": True, "value": self.settings.oidc_issuer},
-            "aud": {"essential": True, "value": self.settings.oidc_client_id},
+            "aud": {"essential": True, "value": self._client_id},
         }
 
     async def _verify_token(self, token: str) -> jwt.Token:

@@ -8,12 +8,13 @@ import secrets
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from html import escape
 from typing import Annotated, Final
 from urllib.parse import quote
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.auth.oidc.provider import (
     OidcClient,
@@ -61,11 +62,12 @@ _PAGE_HEADERS: Final = {**_PRIVATE_HEADERS, "Content-Security-Policy": "default-
 _PAGE_TEMPLATE: Final = """<!doctype html><html lang="en"><meta charset="utf-8"><title>Not signed in</title>
 <h1>You are not signed in</h1><p>{reason}</p><p><a href="../../ui/">Back to the dashboard</a></p></html>
 """
-_Redirect = Annotated[web.Response, MediaTypes({})]
+_Redirect = Annotated[Response, MediaTypes({})]
 _ERROR_PAGES: Final = {
     400: Annotated[HtmlPage, Doc("A page that says why nobody is signed in.")],
     502: Annotated[HtmlPage, Doc("A page that says that the identity provider does not answer.")],
 }
+_redirecting_route: Final = partial(route, status=302, responses=_ERROR_PAGES, allow_head=False)
 
 
 class ProviderSchema(msgspec.Struct, frozen=True):
@@ -97,7 +99,7 @@ class EndedSessionsSchema(msgspec.Struct, frozen=True):
     ended: int
 
 
-async def _read_logout_token(request: web.Request) -> str:
+async def _read_logout_token(request: Request) -> str:
     try:
         token = (await request.post()).get("logout_token", "")
     except (ValueError, LookupError) as error:
@@ -106,6 +108,7 @@ async def _read_logout_token(request: web.Request) -> str:
 
 
 _LOGOUT_FORM: Final = InBody(object_of("logout_token", logout_token=STRING), _read_logout_token, media_type=URLENCODED)
+_LogoutToken = Annotated[str, _LOGOUT_FORM]
 
 
 @dataclass(eq=False, repr=False)
@@ -114,7 +117,7 @@ class SignInRoutes(ContextResource, tag="access"):
     _cached_provider: OidcClient | None = None
 
     @route("GET /v1/sign-in", Permission.NOTHING)
-    async def sign_in_offer(self, request: web.Request) -> JsonResponse[SignInSchema]:
+    async def sign_in_offer(self, request: Request) -> JsonResponse[SignInSchema]:
         """How people can sign in to the dashboard. Needs no token."""
         settings = self._settings()
         provider = None
@@ -123,8 +126,8 @@ class SignInRoutes(ContextResource, tag="access"):
             provider = ProviderSchema(settings.provider_name, url)
         return respond(request, SignInSchema(settings.requires_authentication, provider), headers=_PRIVATE_HEADERS)
 
-    @route(f"GET {START_PATH}", Permission.NOTHING, status=302, errors=[404], responses=_ERROR_PAGES, allow_head=False)
-    async def start_sign_in(self, request: web.Request, page: QueryText) -> _Redirect:
+    @_redirecting_route(f"GET {START_PATH}", Permission.NOTHING, errors=[404])
+    async def start_sign_in(self, request: Request, page: QueryText) -> _Redirect:
         """Send a browser to the identity provider. Needs no token.
 
         302: To the provider."""
@@ -136,25 +139,13 @@ class SignInRoutes(ContextResource, tag="access"):
             url = await self._get_provider(settings).sign_in_url(attempt, base + CALLBACK_PATH)
         except ProviderError as error:
             return _error_page(error)
-        response = web.Response(status=302, headers={**_PRIVATE_HEADERS, "Location": url})
-        set_cookie(
-            response,
-            base,
-            _ATTEMPT_COOKIE,
-            urlsafe_b64encode(msgspec.json.encode(attempt)).decode(),
-            SIGN_IN_TIMEOUT_SECONDS,
-        )
+        response = Response(status=302, headers={**_PRIVATE_HEADERS, "Location": url})
+        cookie = urlsafe_b64encode(msgspec.json.encode(attempt)).decode()
+        set_cookie(response, base, _ATTEMPT_COOKIE, cookie, SIGN_IN_TIMEOUT_SECONDS)
         return response
 
-    @route(
-        f"GET {CALLBACK_PATH}",
-        Permission.NOTHING,
-        status=302,
-        errors=[404, 503, 507],
-        responses=_ERROR_PAGES,
-        allow_head=False,
-    )
-    async def finish_sign_in(self, request: web.Request, code: QueryText, state: QueryText) -> _Redirect:
+    @_redirecting_route(f"GET {CALLBACK_PATH}", Permission.NOTHING, errors=[404, 503, 507])
+    async def finish_sign_in(self, request: Request, code: QueryText, state: QueryText) -> _Redirect:
         """Begin a session for a browser that comes back from the identity provider. Needs no token.
 
         302: To the dashboard."""
@@ -165,18 +156,15 @@ class SignInRoutes(ContextResource, tag="access"):
             if "error" in request.query:
                 reason = ": ".join(filter(None, (request.query.get(key) for key in ("error", "error_description"))))
                 raise ProviderError(f"The identity provider has not signed you in: {reason[:300]}")
-            provider = self._get_provider(settings)
-            identity = await provider.exchange_code(code, attempt, base + CALLBACK_PATH)
+            identity = await self._get_provider(settings).exchange_code(code, attempt, base + CALLBACK_PATH)
             session = self._create_session(settings, identity, client_address(request, settings))
         except ProviderError as error:
             return _error_page(error)
         await self._catalog.users.record_sign_in(session, identity.refresh_token)
         access = self._access_of(SignedInUser(session.name, session.groups))
         cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
-        response = web.Response(
-            status=302,
-            headers={**_PRIVATE_HEADERS, "Location": f"../../ui/{quote(attempt.page, safe=_SAFE_PAGE_CHARS)}"},
-        )
+        page = quote(attempt.page, safe=_SAFE_PAGE_CHARS)
+        response = Response(status=302, headers={**_PRIVATE_HEADERS, "Location": f"../../ui/{page}"})
         drop_cookie(response, base, _ATTEMPT_COOKIE)
         set_cookie(response, base, SESSION_COOKIE, cookie, settings.session_lifetime // SECOND)
         return response
@@ -190,10 +178,8 @@ class SignInRoutes(ContextResource, tag="access"):
         name = next((value for claim in settings.name_claims if isinstance(value := claims.get(claim), str)), "")
         if not name:
             expected = " or ".join(settings.name_claims)
-            raise ProviderError(
-                f"the identity provider doesn't say your name, by {expected}: an operator can change "
-                "oidc-name-claim, or oidc-scopes"
-            )
+            fix = "an operator can change oidc-name-claim, or oidc-scopes"
+            raise ProviderError(f"the identity provider doesn't say your name, by {expected}: {fix}")
         try:
             name = validate_user_name(name)
         except ValueError as error:
@@ -212,7 +198,7 @@ class SignInRoutes(ContextResource, tag="access"):
         )
 
     @route("POST /v1/sign-out", Permission.SIGN_IN, errors=[409, 503, 507])
-    async def sign_out(self, request: web.Request) -> JsonResponse[SignedOutSchema]:
+    async def sign_out(self, request: Request) -> JsonResponse[SignedOutSchema]:
         """End the session of the browser that sends this.
 
         200: Where the browser also ends its session at the identity provider; null if that has no such page."""
@@ -231,9 +217,7 @@ class SignInRoutes(ContextResource, tag="access"):
         return response
 
     @route("POST /v1/sign-in/ended", Permission.NOTHING, errors=[404, 503, 507])
-    async def ended_at_provider(
-        self, request: web.Request, token: Annotated[str, _LOGOUT_FORM]
-    ) -> JsonResponse[EndedSessionsSchema]:
+    async def ended_at_provider(self, request: Request, token: _LogoutToken) -> JsonResponse[EndedSessionsSchema]:
         """End the sessions of somebody who has signed out at the identity provider (OpenID Connect Back-Channel
         Logout). Returns how many sessions there were."""
         settings = self._settings()
@@ -241,9 +225,8 @@ class SignInRoutes(ContextResource, tag="access"):
             subject, session = await self._get_provider(settings).verify_logout_token(token)
         except ProviderError as error:
             raise HttpError(400, str(error)) from None
-        count = await self._catalog.sessions.end_at_provider(
-            settings.oidc_issuer, subject, session, by=settings.provider_name
-        )
+        author = settings.provider_name
+        count = await self._catalog.sessions.end_at_provider(settings.oidc_issuer, subject, session, by=author)
         return respond(request, EndedSessionsSchema(count), headers=_PRIVATE_HEADERS)
 
     def _get_provider(self, settings: Settings) -> OidcClient:
@@ -255,7 +238,7 @@ class SignInRoutes(ContextResource, tag="access"):
         return self._cached_provider
 
 
-def _read_attempt(request: web.Request, state: str) -> SignInAttempt:
+def _read_attempt(request: Request, state: str) -> SignInAttempt:
     """Return the sign-in that this browser has begun. Raises ProviderError."""
     try:
         attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT_COOKIE, "")), type=SignInAttempt)
@@ -266,10 +249,10 @@ def _read_attempt(request: web.Request, state: str) -> SignInAttempt:
     return attempt
 
 
-def _error_page(error: ProviderError) -> web.Response:
+def _error_page(error: ProviderError) -> Response:
     """Return a page that says why somebody is not signed in."""
     log.warning("somebody could not sign in: %s", error)
     status = 502 if isinstance(error, ProviderDownError) else 400
     text = str(error)
     page = _PAGE_TEMPLATE.format(reason=escape(text[:1].upper() + text[1:]))
-    return web.Response(text=page, status=status, content_type="text/html", headers=_PAGE_HEADERS)
+    return Response(text=page, status=status, content_type="text/html", headers=_PAGE_HEADERS)

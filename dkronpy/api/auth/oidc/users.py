@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.base.client_address import client_address, is_from_networks
 from dkronpy.api.base.responses import unauthorized
@@ -17,32 +17,24 @@ from dkronpy.storage.catalog.writers.accounts import WebSessionWriter
 
 # ---- Where browsers reach this server, and the cookies that they keep for it.
 
-_SCHEMES: Final = ("http", "https")
 
-
-def base_url(request: web.Request, settings: Settings) -> str:
+def base_url(request: Request, settings: Settings) -> str:
     """Return the address before `/v1` and `/ui`: `public-url`, or else what the browser has asked for."""
     if settings.public_url:
         return settings.public_url
     forwarded = request.headers.get("X-Forwarded-Proto", "")
-    return f"{forwarded if forwarded in _SCHEMES else request.scheme}://{request.host}"
+    return f"{forwarded if forwarded in ('http', 'https') else request.scheme}://{request.host}"
 
 
-def set_cookie(response: web.Response, base: str, name: str, value: str, seconds: int) -> None:
+def set_cookie(response: Response, base: str, name: str, value: str, seconds: int) -> None:
     """Set a cookie that the browser only sends to the API. Scripts can't read it, and pages of other sites can't send
     it with a request that changes something."""
-    response.set_cookie(
-        name,
-        value,
-        max_age=seconds,
-        path=f"{urlsplit(base).path}/v1",
-        secure=base.startswith("https:"),
-        httponly=True,
-        samesite="Lax",
-    )
+    path = f"{urlsplit(base).path}/v1"
+    secure = base.startswith("https:")
+    response.set_cookie(name, value, max_age=seconds, path=path, secure=secure, httponly=True, samesite="Lax")
 
 
-def drop_cookie(response: web.Response, base: str, name: str) -> None:
+def drop_cookie(response: Response, base: str, name: str) -> None:
     set_cookie(response, base, name, "", 0)
 
 
@@ -76,7 +68,7 @@ def matches_group(group: str, patterns: Sequence[str]) -> bool:
     return matches_any(group, patterns)
 
 
-def find_cookie_user(request: web.Request, settings: Settings, sessions: WebSessionWriter) -> SignedInUser | None:
+def find_cookie_user(request: Request, settings: Settings, sessions: WebSessionWriter) -> SignedInUser | None:
     """Return the user of the request's session cookie, or None if there is no valid session."""
     cookie = request.cookies.get(SESSION_COOKIE)
     found = None if cookie is None else sessions.find(cookie)
@@ -87,19 +79,15 @@ def find_cookie_user(request: web.Request, settings: Settings, sessions: WebSess
     return SignedInUser(session.name, session.groups, id)
 
 
-def find_proxy_user(request: web.Request, settings: Settings) -> SignedInUser | None:
+def find_proxy_user(request: Request, settings: Settings) -> SignedInUser | None:
     """Return the user whom a trusted proxy's header names, or None without that header. Raises HttpError 401 if the
     header is invalid or comes from an untrusted address."""
-    if not settings.auth_proxy_header:
-        return None
     names = _header_values(request, settings.auth_proxy_header)
     if not any(names):
         return None
     if not is_from_networks(request, settings.auth_proxy_from):
-        raise unauthorized(
-            f"the header {settings.auth_proxy_header} does not count from {request.remote}: if that is the proxy that "
-            "signs people in, add it to auth-proxy-from",
-        )
+        fix = "if that is the proxy that signs people in, add it to auth-proxy-from"
+        raise unauthorized(f"the header {settings.auth_proxy_header} does not count from {request.remote}: {fix}")
     groups = _header_values(request, settings.auth_proxy_groups_header)
     if len(names) > 1 or len(groups) > 1:
         raise unauthorized("the proxy has passed on a header by which somebody else names a person: let it remove that")
@@ -109,7 +97,7 @@ def find_proxy_user(request: web.Request, settings: Settings) -> SignedInUser | 
         raise unauthorized(str(error)) from None
 
 
-def _header_values(request: web.Request, header: str) -> list[str]:
+def _header_values(request: Request, header: str) -> list[str]:
     return [*request.headers.getall(header, ())] if header else []
 
 
@@ -122,7 +110,6 @@ def validate_user_name(text: str) -> str:
     """Return a user's name as it is recorded. Raises ValueError."""
     name = text.strip()
     if not name or len(name) > MAX_NAME_CHARS or not name.isprintable():
-        raise ValueError(
-            f"the name {name[:MAX_NAME_CHARS]!r} can't be used: it must have 1 to {MAX_NAME_CHARS} printable characters"
-        )
+        rule = f"it must have 1 to {MAX_NAME_CHARS} printable characters"
+        raise ValueError(f"the name {name[:MAX_NAME_CHARS]!r} can't be used: {rule}")
     return name

@@ -12,7 +12,7 @@ from html import escape
 from typing import Annotated, Final
 from urllib.parse import parse_qs
 
-from aiohttp import web
+from aiohttp.web import Request, Response
 
 from dkronpy.api.auth.callers import audit_refusal
 from dkronpy.api.auth.links import ACKNOWLEDGE_LINK_PATH, PAGE_HEADERS
@@ -57,13 +57,15 @@ _FORM_TEMPLATE: Final = """<form method="post">
 <label>Your name<input name="name" maxlength="{most}" autocomplete="name"></label>
 <button>{button}</button>
 </form>"""
-_EFFECT_TEXT: Final = f"Reminders stop. If it is still broken after {format_approximate_duration(DEFAULT_ACKNOWLEDGE_DURATION_NS / SECOND)}, everybody hears of it again."
+_DURATION_TEXT: Final = format_approximate_duration(DEFAULT_ACKNOWLEDGE_DURATION_NS / SECOND)
+_EFFECT_TEXT: Final = f"Reminders stop. If it is still broken after {_DURATION_TEXT}, everybody hears of it again."
 _NameForm = Annotated[bytes, InBody(object_of(name=STRING), read_body, media_type=URLENCODED)]
-_PageOrProblem = Annotated[web.Response, MediaTypes({"text/html": STRING, PROBLEM_JSON: schema_ref("Problem")})]
+_PageOrProblem = Annotated[Response, MediaTypes({"text/html": STRING, PROBLEM_JSON: schema_ref("Problem")})]
 _LINK_ERRORS: Final[dict[int, object]] = {
     404: Annotated[_PageOrProblem, Doc("The link is incomplete or wrong.")],
     410: Annotated[HtmlPage, Doc("The failure is over, or the link has expired.")],
 }
+_POST_ERRORS: Final = _LINK_ERRORS | dict.fromkeys((400, 409, 503, 507), _PageOrProblem)
 
 
 @dataclass(eq=False, repr=False)
@@ -72,20 +74,15 @@ class AcknowledgePageRoutes(ContextResource, tag="notifications"):
     _active: SilenceCache
 
     @route(f"GET {ACKNOWLEDGE_LINK_PATH}", Permission.NOTHING, responses=_LINK_ERRORS)
-    async def ask_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
-        """The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no
-        token."""
+    async def ask_take_link(self, request: Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
+        """The page behind a message's link, whose button acknowledges the failure. Changes nothing, needs no token."""
         return await self.use_take_link(request, job, token, form)
 
-    @route(
-        f"POST {ACKNOWLEDGE_LINK_PATH}",
-        Permission.NOTHING,
-        responses=_LINK_ERRORS | dict.fromkeys((400, 409, 503, 507), _PageOrProblem),
-    )
-    async def use_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
-        """Take the failure for 4 hours. Needs no token.
+    @route(f"POST {ACKNOWLEDGE_LINK_PATH}", Permission.NOTHING, responses=_POST_ERRORS)
+    async def use_take_link(self, request: Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
+        """Acknowledge the failure for 4 hours. Needs no token.
 
-        name: Who takes it. The first 60 characters count.
+        name: Who acknowledges it. The first 60 characters count.
         200: A page that confirms it.
         400: There are too many silences.
         409: The failure has just ended, or this cluster stands by.
@@ -107,30 +104,31 @@ class AcknowledgePageRoutes(ContextResource, tag="notifications"):
             return _render_page(f"You have not taken {job}", "Go back and try again.", status=to_problem(error).status)
         return _render_page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
 
-    def _render_form(self, job: str) -> web.Response:
+    def _render_form(self, job: str) -> Response:
         state = state_of(self._mirror, job)
         now = self._now()
         since = failing_since(state) or now
         acknowledgement = self._active.get().acknowledgement(job)
+        status = "Nobody has taken it."
+        if acknowledgement is not None:
+            status = f"{acknowledgement.by} took it {_format_age(acknowledgement.since, now)} ago."
         return _render_page(
             f"{job} {'keeps failing' if state.is_flapping else 'is broken'}",
             f"It began {_format_age(since, now)} ago, at {format_rfc3339(since)[:16].replace('T', ' ')} UTC.",
-            "Nobody has taken it."
-            if acknowledgement is None
-            else f"{acknowledgement.by} took it {_format_age(acknowledgement.since, now)} ago.",
+            status,
             f"If you take it, your colleagues see that you work on it. {_EFFECT_TEXT}",
             button="Take it" if acknowledgement is None else "Take it over",
         )
 
 
-def _render_page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> web.Response:
+def _render_page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> Response:
     page = _PAGE_TEMPLATE.format(
         title=escape(title),
         style=_STYLE,
         text="\n".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs),
         form=_FORM_TEMPLATE.format(most=MAX_USER_NAME_CHARS, button=button) if button else "",
     )
-    return web.Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
+    return Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
 
 
 def _format_age(time: TimeNs, now: TimeNs) -> str:

@@ -8,15 +8,14 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
-from dkronpy.api.base import responses
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.job_json import cooperatively
 from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
 from dkronpy.api.base.query import QueryFlag
-from dkronpy.api.base.responses import JsonResponse, respond
+from dkronpy.api.base.responses import HttpError, JsonResponse, invalid, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import time_or_null
 from dkronpy.api.cluster.nodes import NotifierSchema, describe_plugin
@@ -91,14 +90,10 @@ async def _find_unused(channels: Mapping[str, Channel], mirror: Mirror, settings
 
 def _explain_unused(name: str, channel: Channel) -> str:
     if channel.rules:
-        return (
-            "its rules select no job, or only jobs that name other channels: correct the rules, or name the channel in "
-            "a job's notify"
-        )
-    return (
-        "no job names it, and it has no rule: add a rule, or make it a default channel with dkron channel set "
-        f"{name} --default"
-    )
+        fix = "correct the rules, or name the channel in a job's notify"
+        return f"its rules select no job, or only jobs that name other channels: {fix}"
+    fix = f"add a rule, or make it a default channel with dkron channel set {name} --default"
+    return f"no job names it, and it has no rule: {fix}"
 
 
 # ---- /v1/channels: where notifications go. Their secrets can be written, but never read.
@@ -116,25 +111,25 @@ class ChannelRoutes(ContextResource, tag="notifications"):
     _messenger: Messenger
 
     @route("GET /v1/notifiers", Permission.SIGN_IN)
-    async def notifiers(self, request: web.Request) -> list[NotifierSchema]:
+    async def notifiers(self, request: Request) -> list[NotifierSchema]:
         """The notifiers of packages that this server has and that channels can use, by name."""
         return [describe_plugin(notifier) for _, notifier in sorted(NOTIFIERS.known.items())]
 
     @route("GET /v1/channels", Permission.SIGN_IN)
-    async def channels(self, request: web.Request) -> list[ChannelDocument]:
+    async def channels(self, request: Request) -> list[ChannelDocument]:
         """The channels, by name, without their secrets."""
         sees = self._context.scope(request).sees_channel
         records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
         return await self._describe_all(request, records)
 
     @route("GET /v1/channels/{channel}", Permission.SIGN_IN)
-    async def channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+    async def channel(self, request: Request, name: RecordName) -> ChannelDocument:
         """A channel, without its secrets."""
         return await self._describe(request, name, self._require_channel(request, name))
 
     @route("PUT /v1/channels/{channel}", Permission.EDIT_ALL, errors=[503, 507])
     async def put_channel(
-        self, request: web.Request, name: ValidRecordName, body: _ChannelBody, dry_run: QueryFlag = False
+        self, request: Request, name: ValidRecordName, body: _ChannelBody, dry_run: QueryFlag = False
     ) -> JsonResponse[ChangedChannelDocument]:
         """Create or replace a channel.
 
@@ -148,24 +143,21 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         200: The channel, as changed.
         201: The new channel."""
         if name == OWNER_CHANNEL:
-            raise responses.invalid(
-                ("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")
-            )
-        change = await self._channels.put(
-            name, await body(), by=author_of(request), check=_validate_channel, dry_run=dry_run
-        )
+            raise invalid("name", f"{OWNER_CHANNEL!r} stands for the owner_email of each job: choose another name")
+        data = await body()
+        change = await self._channels.put(name, data, by=author_of(request), check=_validate_channel, dry_run=dry_run)
         shown = {**await self._describe(request, name, change.new), "changed_secrets": change.secrets}
         return respond(request, shown, status=201 if change.old is None and not dry_run else 200)
 
     @route("DELETE /v1/channels/{channel}", Permission.EDIT_ALL, errors=[409, 503, 507])
-    async def delete_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+    async def delete_channel(self, request: Request, name: RecordName) -> ChannelDocument:
         """Delete a channel that no job and no other channel names. Returns the channel as it was."""
         record = self._require_channel(request, name)
         await self._channels.delete(name, by=author_of(request))
         return await self._describe(request, name, record)
 
     @route("POST /v1/channels/{channel}/test", Permission.EDIT_ALL)
-    async def test_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+    async def test_channel(self, request: Request, name: RecordName) -> ChannelDocument:
         """Send a test message at once, even in quiet times.
 
         200: The message was sent. The answer is the channel.
@@ -177,25 +169,23 @@ class ChannelRoutes(ContextResource, tag="notifications"):
             async with asyncio.timeout(TEST_TIMEOUT_SECONDS):
                 await self._messenger.send(f"test-{now}", _test_message(name, now, author_of(request)))
         except DeliveryError as error:
-            raise responses.HttpError(502, str(error)) from None
+            raise HttpError(502, str(error)) from None
         except TimeoutError:
-            raise responses.HttpError(
-                502, f"{record.channel.target} did not accept it within {TEST_TIMEOUT_SECONDS} s"
-            ) from None
+            raise HttpError(502, f"{record.channel.target} did not accept it within {TEST_TIMEOUT_SECONDS} s") from None
         return await self._describe(request, name, record)
 
-    def _require_channel(self, request: web.Request, name: str) -> ChannelRecord:
+    def _require_channel(self, request: Request, name: str) -> ChannelRecord:
         stored = self._mirror.table(CHANNELS).get(name)
         if stored is None or not self._context.scope(request).sees_channel(name):
-            raise responses.HttpError(404, f"there is no channel {name[:80]!r}")
+            raise HttpError(404, f"there is no channel {name[:80]!r}")
         return stored.value
 
-    async def _describe(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
+    async def _describe(self, request: Request, name: str, record: ChannelRecord) -> dict[str, Any]:
         return (await self._describe_all(request, {name: record}))[0]
 
-    async def _describe_all(self, request: web.Request, records: Mapping[str, ChannelRecord]) -> list[dict[str, Any]]:
+    async def _describe_all(self, request: Request, records: Mapping[str, ChannelRecord]) -> list[dict[str, Any]]:
         """Return channels for a response. Only callers who see all jobs learn that no job uses a channel."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         channels = {name: record.channel for name, record in records.items()}
         unused = await _find_unused(channels, self._mirror, self._settings()) if visibility.unlimited else {}
         return [self._document(name, record, visibility, unused.get(name, "")) for name, record in records.items()]

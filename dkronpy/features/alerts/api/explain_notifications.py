@@ -64,9 +64,8 @@ class JobFailure:
     @property
     def failed_attempts(self) -> list[Execution]:
         """The last attempts that have ended without success."""
-        return (
-            [one for one in Run(self.run).last_attempts() if one.state.is_final and not one.success] if self.run else []
-        )
+        attempts = Run(self.run).last_attempts() if self.run else ()
+        return [one for one in attempts if one.state.is_final and not one.success]
 
     def is_part_of(self, outage: Outage) -> bool:
         if not self.run:
@@ -124,14 +123,11 @@ class NotificationExplainer:
             if job is None or subject.outage.due >= job.created  # not about a deleted job of the same name
         ]
         self._about_failure = [one for one in self._messages if failure.is_part_of(one.subject.outage)]
-        ended = sum(1 for one in records.notifications if one.ended)
+        ended = [one for one in records.notifications if one.ended]
         team = self._messages[-1].subject.team if self._messages else None
-        oldest = {
-            one.team: one.made for one in reversed(records.notifications) if one.ended and team in (None, one.team)
-        }
-        self._is_retained = failure.at > max(
-            records.now - RETENTION_NS, max(oldest.values(), default=0) if ended >= MAX_KEPT_NOTIFICATIONS else 0
-        )
+        oldest = {one.team: one.made for one in reversed(ended) if team in (None, one.team)}
+        pruned_until = max(oldest.values(), default=0) if len(ended) >= MAX_KEPT_NOTIFICATIONS else 0
+        self._is_retained = failure.at > max(records.now - RETENTION_NS, pruned_until)
         """Whether a notification about the failure would still be in the store."""
 
     def explain(self) -> dict[str, ChannelVerdict]:
@@ -143,16 +139,15 @@ class NotificationExplainer:
             return {"": ChannelVerdict(NotifiedState.NOT_TOLD, words)}
         names = [*(() if job is None else job_recipients(job, self._channels))]
         names += [one.notification.channel for one in self._about_failure]
-        answers = {name: self._explain_channel(name) for name in dict.fromkeys(names)}
+        verdicts = {name: self._explain_channel(name) for name in dict.fromkeys(names)}
         lacking = {} if job is None else find_invalid_channels(job, job.notify.to or (), self._channels)
         lacking |= {one.instead_of: one.undelivered for _, one in self._about_failure if one.instead_of}
         for name, reason in lacking.items():
             if not any(one.notification.channel == name for one in self._about_failure):
-                answers[name] = ChannelVerdict(
-                    NotifiedState.UNDELIVERED, to_sentence(reason) + self._describe_fallback(name)
-                )
-        if answers or job is None or not self._is_retained:
-            return answers or {"": self._explain_unknown("")}
+                words = to_sentence(reason) + self._describe_fallback(name)
+                verdicts[name] = ChannelVerdict(NotifiedState.UNDELIVERED, words)
+        if verdicts or job is None or not self._is_retained:
+            return verdicts or {"": self._explain_unknown("")}
         words = "No channel is a default or has a rule for this job." if self._channels else "There is no channel."
         return {"": ChannelVerdict(NotifiedState.NOT_TOLD, words)}
 
@@ -179,25 +174,23 @@ class NotificationExplainer:
         return ""
 
     def _explain_channel(self, channel: str) -> ChannelVerdict:
-        failure = self._failure
-        records = self._records
         own = [one for one in self._messages if one.notification.channel == channel]
-        about = [one for one in own if failure.is_part_of(one.subject.outage) and not one.subject.is_recovery]
+        about = [one for one in own if self._failure.is_part_of(one.subject.outage) and not one.subject.is_recovery]
         earlier = self._earlier_open_messages(own)
-        is_same_outage = bool(earlier) and earlier[-1].subject.outage.since >= records.streak.last_success
-        is_first_report = any(one.occasion.is_first and one.outage.last == failure.group for _, one in about)
+        is_same_outage = bool(earlier) and earlier[-1].subject.outage.since >= self._records.streak.last_success
+        is_first_report = any(one.occasion.is_first and one.outage.last == self._failure.group for _, one in about)
         silenced = self._explain_silence(channel)
-        if is_same_outage and not is_first_report and not records.due:
-            answer = self._explain_known(earlier, about)
+        if is_same_outage and not is_first_report and not self._records.due:
+            verdict = self._explain_known(earlier, about)
         elif about:
-            answer = self._explain_delivery(_pick_message(about))
+            verdict = self._explain_delivery(_pick_message(about))
         elif reason := silenced or self._explain_threshold() or self._explain_not_due():
             return reason
         elif earlier and self._is_still_current(earlier[-1].subject):
             return self._explain_known(earlier, about)
         else:
             return self._explain_rule(channel) or self._explain_replaced(own) or self._explain_unknown(channel)
-        return answer._replace(words=f"{answer.words} {silenced.words}") if silenced else answer
+        return verdict._replace(words=f"{verdict.words} {silenced.words}") if silenced else verdict
 
     # ---- messages
 
@@ -217,8 +210,7 @@ class NotificationExplainer:
         return earlier
 
     def _is_still_current(self, subject: NotificationSubject) -> bool:
-        """Whether a message still applies although the job has succeeded since, because its end would have been
-        sent."""
+        """Whether a message still applies although the job has succeeded since, as its end would have been sent."""
         job = self._records.job
         return subject.flapping is not None or (job is not None and NotifyEvent.RECOVERY in job.notify.on)
 
@@ -230,9 +222,8 @@ class NotificationExplainer:
             what = "flaps. Short outages give no message meanwhile"
         else:
             what = "is broken. Until it hears of a recovery, it only gets reminders"
-        return ChannelVerdict(
-            NotifiedState.KNEW, f"It has known since {self._show(notification.ended)} that the job {what}."
-        )
+        since = self._show(notification.ended)
+        return ChannelVerdict(NotifiedState.KNEW, f"It has known since {since} that the job {what}.")
 
     def _explain_replaced(self, messages: Sequence[_JobMessage]) -> ChannelVerdict | None:
         """Explain that the message was delayed, and was replaced by a message about a later failure, if so."""
@@ -240,13 +231,11 @@ class NotificationExplainer:
         if later is None or not (self._is_retained and later.subject.anew and later.notification.not_before):
             return None
         state, words = self._explain_delivery(later)
-        return ChannelVerdict(
-            state, f"The job broke again before a message was sent, so that is about the newer failure. {words}"
-        )
+        reason = "The job broke again before a message was sent, so that is about the newer failure."
+        return ChannelVerdict(state, f"{reason} {words}")
 
     def _explain_delivery(self, message: _JobMessage) -> ChannelVerdict:
         notification, subject = message
-        show = self._show
         place = f" in place of {subject.instead_of}" if subject.instead_of else ""
         if notification.sent:
             notes = {
@@ -257,21 +246,20 @@ class NotificationExplainer:
                 f", at attempt {notification.attempts}": notification.attempts > 1,
             }
             how = "".join(note for note, holds in notes.items() if holds)
-            return ChannelVerdict(NotifiedState.TOLD, f"It was told{place} on {show(notification.ended)}{how}.")
+            return ChannelVerdict(NotifiedState.TOLD, f"It was told{place} on {self._show(notification.ended)}{how}.")
         if notification.error:
             if notification.ended:
-                words = f"was given up on {show(notification.ended)}"
+                words = f"was given up on {self._show(notification.ended)}"
             else:
                 words = f"has failed {pluralize(notification.attempts, 'time')}, and is tried again on "
-                words += show(notification.not_before)
+                words += self._show(notification.not_before)
             words = to_sentence(f"the message{place} {words}: {notification.error}")
             return ChannelVerdict(NotifiedState.UNDELIVERED, words + self._describe_fallback(notification.channel))
         if notification.not_before <= self._records.now:
             return ChannelVerdict(NotifiedState.WAITING, f"The message{place} is ready for the leader to send.")
-        until = show(notification.not_before)
-        return ChannelVerdict(
-            NotifiedState.WAITING, f"The message{place} waits until {until}, because {self._hold_reason(message)}."
-        )
+        until = self._show(notification.not_before)
+        words = f"The message{place} waits until {until}, because {self._hold_reason(message)}."
+        return ChannelVerdict(NotifiedState.WAITING, words)
 
     def _hold_reason(self, message: _JobMessage) -> str:
         notification, subject = message
@@ -298,9 +286,8 @@ class NotificationExplainer:
     # ---- reasons without a message
 
     def _explain_silence(self, channel: str) -> ChannelVerdict | None:
-        records = self._records
-        time = min(records.decision_time, records.now)
-        silence = find_active_silence(records.silences, records.name, records.nodes, channel, time)
+        time = min(self._records.decision_time, self._records.now)
+        silence = find_active_silence(self._records.silences, self._records.name, self._records.nodes, channel, time)
         if silence is None:
             return None
         what = "The failure was taken" if silence.taken else "Messages were silenced"
@@ -316,21 +303,18 @@ class NotificationExplainer:
         streak = self._records.streak
         if job is None or not streak.runs:
             return None
-        notify = job.notify
         due_at = streak.since + job.notify.min_outage_duration
         # The required number of failures is ignored for problems that the next run won't fix. For a run that never
         # started, only the absence of a message proves that the number was applied.
-        counts = any(one.state.may_have_run for one in self._failure.failed_attempts) or (
-            self._is_retained and not self._records.due
-        )
-        if counts and streak.runs < notify.min_failures:
+        has_run = any(one.state.may_have_run for one in self._failure.failed_attempts)
+        if (has_run or (self._is_retained and not self._records.due)) and streak.runs < job.notify.min_failures:
             words = f"only {pluralize(streak.runs, 'run')} in a row failed"
             words += " before it worked again" if streak.ended else " so far"
-        elif notify.min_outage_duration and (streak.ended or self._records.now) < due_at:
+        elif job.notify.min_outage_duration and (streak.ended or self._records.now) < due_at:
             words = "it worked again sooner" if streak.ended else f"that is not reached before {self._show(due_at)}"
         else:
             return None
-        return ChannelVerdict(NotifiedState.NOT_TOLD, f"The job had notify.after: {notify.after}, and {words}.")
+        return ChannelVerdict(NotifiedState.NOT_TOLD, f"The job had notify.after: {job.notify.after}, and {words}.")
 
     def _explain_not_due(self) -> ChannelVerdict | None:
         due = self._records.due
@@ -340,18 +324,17 @@ class NotificationExplainer:
         return ChannelVerdict(NotifiedState.WAITING, "The leader has yet to decide on a message.") if due else None
 
     def _explain_rule(self, channel: str) -> ChannelVerdict | None:
-        """Name a rule that suppresses the notification. Rules have exceptions, so it must be certain that none was
-        sent."""
+        """Name a rule that suppresses the message. Rules have exceptions, so it must be certain that none was sent."""
         records = self._records
         failed = self._failure.failed_attempts
         job = self._records.job
         if job is None or not self._is_retained or any(one.receiver[0] == channel for one in records.log):
             return None
         ordinary = job.notify.level is not Urgency.URGENT and not self._about_failure
+        keeps_incidents = self._channels.get(channel, Channel()).keeps_incidents
         if 0 < records.disabled_at <= records.decision_time:
-            words = (
-                f"The job was disabled or made a shadow on {self._show(records.disabled_at)}, before a message was due."
-            )
+            time = self._show(records.disabled_at)
+            words = f"The job was disabled or made a shadow on {time}, before a message was due."
         elif ordinary and not self._failure.run:
             words = (
                 "A blocked job only gets a message of its own if it is urgent, or has channels that the broken job "
@@ -363,9 +346,7 @@ class NotificationExplainer:
             words = (
                 "A run that gives way to another one is only told from the third in a row, unless the job is urgent."
             )
-        elif (
-            0 < records.streak.ended <= records.decision_time and self._channels.get(channel, Channel()).keeps_incidents
-        ):
+        elif keeps_incidents and 0 < records.streak.ended <= records.decision_time:
             words = "The job worked again before a message was due, and what is over opens no incident."
         else:
             return None
@@ -380,7 +361,8 @@ class NotificationExplainer:
         if log_entry is not None:
             words = f"A message was made for it on {self._show(log_entry.said)}, but none that is kept names the job."
         elif not self._is_retained:
-            words = f"Messages of that time may be gone: the newest {MAX_KEPT_NOTIFICATIONS} are kept, for {RETENTION_NS // DAY} days."
+            days = RETENTION_NS // DAY
+            words = f"Messages of that time may be gone: the newest {MAX_KEPT_NOTIFICATIONS} are kept, for {days} days."
         elif any(one.made <= records.decision_time + MINUTE and at <= (one.ended or at) for one in truncated):
             words = "A message of that time was about too many jobs to name them all. This one may be among them."
         elif records.job is None:
@@ -394,14 +376,8 @@ class NotificationExplainer:
 
 def subjects_of(job: str, notification: Notification) -> Iterator[NotificationSubject]:
     """Yield what a notification says about a job's outages."""
-    for one in notification.subjects:
-        if (
-            one.name == job
-            and one.outage.concerns_job
-            and one.trend is None
-            and one.occasion is not NotificationReason.TAKEN
-        ):
-            yield one
+    about_job = (one for one in notification.subjects if one.name == job and one.outage.concerns_job)
+    return (one for one in about_job if one.trend is None and one.occasion is not NotificationReason.TAKEN)
 
 
 def _pick_message(messages: Sequence[_JobMessage]) -> _JobMessage:

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.schemas import ToldReceiverSchema, ToldSchema
 from dkronpy.api.jobs.audit_log import first_id_at, read_audit_events
 from dkronpy.api.runs.explain_records import due_time, group_by_run
@@ -40,17 +40,16 @@ _MAX_READ_RECORDS: Final = 1000
 _FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
 
 
-class FailureFinder:
+class FailureFinder(ContextUser):
     """Finds the failures of one job, as one caller may see them. It takes a snapshot, so it serves one response."""
 
     def __init__(self, context: ApiContext, visibility: Visibility, job: Job) -> None:
-        self._context = context
+        super().__init__(context)
         self._visibility = visibility
         self._job = job
-        self._mirror = mirror = context.services.mirror
-        self._state = state_of(mirror, job.name)
-        self._notified = 0 if mirror.cursor is None else mirror.cursor.value.notified
-        self._notifications = [mirror.table(NOTIFICATIONS)[id].value for id in sorted(mirror.table(NOTIFICATIONS))]
+        self._state = state_of(self._mirror, job.name)
+        self._notified = 0 if self._mirror.cursor is None else self._mirror.cursor.value.notified
+        self._notifications = [stored.value for _, stored in sorted(self._mirror.table(NOTIFICATIONS).items())]
         notified = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
         self._outages = [*notified, *filter(None, [self._state.outage])]
         """The job's outages (periods of failure), oldest first. An outage may be listed several times."""
@@ -59,15 +58,13 @@ class FailureFinder:
         own = self._state.outage
         if (own is None or own.ended or own.blocked_by) and (blocked := self.find_blocked(now)) is not None:
             return blocked
-        failed, _ = await self._context.executions.page(
-            ExecutionQuery(job=self._job.name, states=_FAILED_STATES), limit=1
-        )
+        failed, _ = await self._executions.page(ExecutionQuery(job=self._job.name, states=_FAILED_STATES), limit=1)
         group = max([0, *(one.group for one in failed), *(one.last for one in self._outages[-1:])])
         return await self.find_for_run(group) if group else None
 
     async def find_for_run(self, group: int) -> JobFailure | None:
         """Return the failure of a run; None if nothing went wrong, or the run is not on record."""
-        run, _ = await self._context.executions.newest(ExecutionQuery(job=self._job.name, group=group))
+        run, _ = await self._executions.newest(ExecutionQuery(job=self._job.name, group=group))
         if not run:
             return None
         failure = JobFailure(_end_time(run), run)
@@ -90,9 +87,7 @@ class FailureFinder:
         notified = self._state.told
         outage = outage if outage is not None and failure.is_part_of(outage) else None
         job = next((edit.job for edit in reversed(edits) if edit.since <= failure.at), None)
-        decided = (
-            failure.at + self._context.services.settings().notify_after + (job.notify.min_outage_duration if job else 0)
-        )
+        decided = failure.at + self._settings().notify_after + (job.notify.min_outage_duration if job else 0)
         stops = (edit.since for edit in edits if edit.job is not None and (edit.job.disabled or edit.job.shadow))
         streak = await self._find_streak(failure, outage)
         if outage is not None:
@@ -115,14 +110,13 @@ class FailureFinder:
         )
         at = due_time(failure.run[0]) if failure.run else failure.at
         about = f"About the run of {show(at)}" if failure.run else f"Blocked since {show(at)}: {failure.blocked}"
-        answers = NotificationExplainer(failure, records, show).explain()
-        receivers = [ToldReceiverSchema(channel, *answer) for channel, answer in answers.items()]
+        verdicts = NotificationExplainer(failure, records, show).explain()
+        receivers = [ToldReceiverSchema(channel, *verdict) for channel, verdict in verdicts.items()]
         return ToldSchema(format_rfc3339(at), str(failure.group or ""), about, receivers)
 
     async def _find_streak(self, failure: JobFailure, outage: Outage | None) -> FailureStreak:
-        """Return the series of failed runs: from the `outage` if the job's state still has it, or else from the
-        history."""
-        reader = self._context.executions
+        """Return the series of failed runs: from the `outage` if the job's state has it, or else from the history."""
+        reader = self._executions
         query = ExecutionQuery(job=self._job.name)
         group = failure.group or failure.at
         earlier, complete = await reader.newest(replace(query, until=group), _MAX_READ_RECORDS)
@@ -137,7 +131,7 @@ class FailureFinder:
         while whole and not _success_times(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
             found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MAX_READ_RECORDS)
             later = group_by_run(found) if whole else []
-            length = length * 4
+            length *= 4
         ended = min(_success_times(later), default=0)
         failed = [run for run in (*runs, *later) if last_success < _end_time(run) < ended and _is_failure(run)]
         is_start_known = last_success > 0 or (complete and await reader.count(query) >= self._state.ended_count)
@@ -149,9 +143,7 @@ class FailureFinder:
         # Ended silences are deleted from the store, so they are rebuilt from the audit log.
         query = AuditQuery(kind=ObjectKind.SILENCE, names=frozenset({self._job.name, ""}), allowed=True)
         sides = replace(query, since=first_id_at(time)), replace(query, before=first_id_at(time))
-        events = [
-            event for side in sides for _, event in await read_audit_events(self._context, side, _MAX_READ_RECORDS)
-        ]
+        events = [one for side in sides for _, one in await read_audit_events(self._context, side, _MAX_READ_RECORDS)]
         audited = rebuild_silences(reversed(events)).items()
         silences = {id: one for id, one in audited if not one.until_success or one.since > last_success}
         silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
@@ -169,6 +161,5 @@ def _success_times(runs: Sequence[Sequence[Execution]]) -> list[TimeNs]:
 
 
 def _is_failure(run: Sequence[Execution]) -> bool:
-    return any(
-        (one.state in _FAILED_STATES or one.counts_as_missed) and not one.ended_by for one in Run(run).last_attempts()
-    )
+    attempts = Run(run).last_attempts()
+    return any((one.state in _FAILED_STATES or one.counts_as_missed) and not one.ended_by for one in attempts)

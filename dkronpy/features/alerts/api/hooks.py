@@ -39,8 +39,7 @@ class AlertHooks(ApiHooks):
         return self._channels
 
     def channels_by_rule(self, job: Job) -> Iterable[str]:
-        """Leave out the rules that name jobs, because they are the choice of the channel's author and not of the
-        job's."""
+        """Leave out the rules that name jobs, because the channel's author chose them, and not the job's author."""
         if job.notify.to is None:
             for name, stored in self._channels.items():
                 if any(not rule.jobs and rule_matches(rule, job) for rule in stored.value.channel.rules):
@@ -52,12 +51,10 @@ class AlertHooks(ApiHooks):
     def alarms(self) -> Iterable[str]:
         return open_alarms(self._mirror)
 
-    async def explain_notifications(self, context: ApiContext, question: ExplainRequest) -> ToldSchema | None:
-        finder = FailureFinder(context, question.visibility, question.job)
-        if question.run:
-            failure = await finder.find_for_run(question.run)
+    async def explain_notifications(self, context: ApiContext, query: ExplainRequest) -> ToldSchema | None:
+        finder = FailureFinder(context, query.visibility, query.job)
+        if query.run:
+            failure = await finder.find_for_run(query.run)
         else:
-            failure = (
-                await finder.find_newest(question.now) if question.at is None else finder.find_blocked(question.at)
-            )
-        return None if failure is None else await finder.explain(failure, question.edits, question.now, question.show)
+            failure = await finder.find_newest(query.now) if query.at is None else finder.find_blocked(query.at)
+        return None if failure is None else await finder.explain(failure, query.edits, query.now, query.show)

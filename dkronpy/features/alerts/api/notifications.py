@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Annotated, Literal
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.query import OptionalText, QueryTime, integer
+from dkronpy.api.base.query import OptionalText, QueryTime, integer, with_default
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, Timestamp, one_of, time_or_null
 from dkronpy.core.model.auth.roles import Permission
@@ -30,6 +30,7 @@ from dkronpy.storage.catalog.job_names import resolve_job_name
 
 _ReportedProblem = Annotated[OutageKind, one_of(*(problem for problem in OutageKind if problem is not OutageKind.TEST))]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
+_Limit = Annotated[int, with_default(integer(1, MAX_KEPT_NOTIFICATIONS), 100)]
 
 
 class SubjectSchema(msgspec.Struct, frozen=True):
@@ -54,8 +55,7 @@ class SubjectSchema(msgspec.Struct, frozen=True):
     """The node that is away, if that is the reason."""
     detail: str
     cause: str
-    """What other jobs may fail for, too, such as `db9 can't be reached`. Empty unless the caller may see the job's
-    output."""
+    """A cause that jobs may share, such as `db9 can't be reached`. Empty if the caller may not see the output."""
     occasion: NotificationReason
     """Why it is mentioned. `taken` and `closed` only go to services that keep incidents."""
     urgent: bool
@@ -104,9 +104,8 @@ class NotificationRoutes(ContextResource, tag="notifications"):
     @route("GET /v1/notifications", Permission.VIEW)
     async def notifications(
         self,
-        request: web.Request,
-        *,
-        limit: Annotated[int, integer(1, MAX_KEPT_NOTIFICATIONS)] = 100,
+        request: Request,
+        limit: _Limit,
         job: OptionalText,
         channel: OptionalText,
         since: QueryTime,
@@ -121,21 +120,19 @@ class NotificationRoutes(ContextResource, tag="notifications"):
         since: Only those made at this time or later.
         until: Only those made at this time or earlier."""
         job = job and resolve_job_name(self._mirror, job)
-        visibility = self._context.visibility(request)
-        shapes: list[NotificationSchema] = []
+        visibility = self._visibility_of(request)
+        items: list[NotificationSchema] = []
         for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
-            if len(shapes) == limit:
+            if len(items) == limit:
                 break
             notification = redact_notification(stored.value, visibility)
             if notification is None:
                 continue
-            is_about_job = job is None or any(
-                subject.name == job and subject.outage.concerns_job for subject in notification.subjects
-            )
+            jobs = (subject.name for subject in notification.subjects if subject.outage.concerns_job)
             is_in_period = (since or 0) <= notification.made and (until is None or notification.made <= until)
-            if is_about_job and is_in_period and channel in (None, notification.channel):
-                shapes.append(_describe_notification(id, self._gather_facts(notification, visibility)))
-        return shapes
+            if (job is None or job in jobs) and is_in_period and channel in (None, notification.channel):
+                items.append(_describe_notification(id, self._gather_facts(notification, visibility)))
+        return items
 
     def _gather_facts(self, notification: Notification, visibility: Visibility) -> MessageFacts:
         """Return the facts for a notification's title, without reading the history: the jobs' current state if the
@@ -145,9 +142,8 @@ class NotificationRoutes(ContextResource, tag="notifications"):
         jobs: list[SubjectFacts] = []
         for subject in notification.subjects:
             if notification.ended:
-                job = SubjectFacts(
-                    subject, get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
-                )
+                definition = get_job_definition(self._mirror, subject.name) if subject.outage.concerns_job else None
+                job = SubjectFacts(subject, definition)
             else:
                 job = current_facts(subject, self._mirror, members, self._active.get())
             job = job.with_check(self._checks)

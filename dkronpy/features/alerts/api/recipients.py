@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec.structs import replace
 
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, schema_ref
 from dkronpy.api.base.parameters import ExistingJob, InBody
-from dkronpy.api.base.query import Alias, JobNames
+from dkronpy.api.base.query import JobNames
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import one_of
 from dkronpy.api.jobs.validation import name_in
@@ -93,26 +93,20 @@ class RecipientRoutes(ContextResource, tag="notifications"):
     """Names the receivers of the report that is sent after every run of a job."""
 
     @route("GET /v1/jobs/{job}/recipients", Permission.VIEW)
-    async def recipients(self, request: web.Request, stored: ExistingJob) -> RecipientsSchema:
+    async def recipients(self, request: Request, stored: ExistingJob) -> RecipientsSchema:
         """Who is notified about a job, and of what. Returns the channels that the server would choose now."""
         return self._describe(stored.value, self._find_channels(request))
 
     @route("GET /v1/recipients", Permission.VIEW)
-    async def recipients_of_jobs(
-        self, request: web.Request, names: Annotated[JobNames, Alias("job")]
-    ) -> dict[str, RecipientsSchema]:
+    async def recipients_of_jobs(self, request: Request, names: JobNames) -> dict[str, RecipientsSchema]:
         """Who is notified about each of several jobs, by job."""
         jobs = {name: find_job(self._mirror, name) for name in names}
         channels = self._find_channels(request)
-        visibility = self._context.visibility(request)
-        return {
-            name: self._describe(job.value, channels)
-            for name, job in jobs.items()
-            if job and visibility.sees(job.value.name)
-        }
+        sees = self._visibility_of(request).sees
+        return {name: self._describe(job.value, channels) for name, job in jobs.items() if job and sees(job.value.name)}
 
     @route("POST /v1/notifications/preview", Permission.VIEW)
-    async def preview_recipients(self, request: web.Request, body: _DraftBody) -> RecipientsSchema:
+    async def preview_recipients(self, request: Request, body: _DraftBody) -> RecipientsSchema:
         """Who would be notified about a job, without creating it.
 
         body: The fields of a job that decide who is told. Others are ignored.
@@ -122,11 +116,11 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         job = replace(job, name=name_in(body) or "")
         return self._describe(job, self._find_channels(request, draft=job))
 
-    def _find_channels(self, request: web.Request, draft: Job | None = None) -> _VisibleChannels:
+    def _find_channels(self, request: Request, draft: Job | None = None) -> _VisibleChannels:
         """Return the channels that may be notified. A caller may only learn of a hidden channel that it is notified
         about their job. So for an unsaved `draft`, a hidden channel only counts if it is a default, receives all jobs
         of a level, or is notified about the stored job."""
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         scope = AlertScope(self._context, visibility)
         records = dict(sorted((name, stored.value) for name, stored in self._mirror.table(CHANNELS).items()))
         channels = {name: scope.redact_channel(record.channel) for name, record in records.items()}
@@ -138,8 +132,8 @@ class RecipientRoutes(ContextResource, tag="notifications"):
                 for name, channel in channels.items()
                 if scope.sees_channel(name) or channel.default or channel.receives or name in notified
             }
-        shapes = {name: self._recipient(name, records[name], seen=scope.sees_channel(name)) for name in channels}
-        return _VisibleChannels(channels, shapes)
+        receivers = {name: self._recipient(name, records[name], seen=scope.sees_channel(name)) for name in channels}
+        return _VisibleChannels(channels, receivers)
 
     def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientSchema:
         if not seen:
@@ -150,27 +144,18 @@ class RecipientRoutes(ContextResource, tag="notifications"):
     def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsSchema:
         channels = known.channels
         names = job_recipients(job, channels) if job.notify.on else []
-        notified = [
-            RecipientSchema(name, "mail", job.owner_email, self._owner_fault(job))
-            if name == OWNER_CHANNEL
-            else known.recipients[name]
-            for name in names
-        ]
+        notified = [self._describe_owner(job) if name == OWNER_CHANNEL else known.recipients[name] for name in names]
         reports = list(self._reports(self._settings(), job))
-        return RecipientsSchema(
-            _summarize(job, channels, notified, reports), _chosen_by(job, channels), notified, reports
-        )
+        summary = _summarize(job, channels, notified, reports)
+        return RecipientsSchema(summary, _chosen_by(job, channels), notified, reports)
 
-    def _owner_fault(self, job: Job) -> str:
-        """Return why the job's owner can't get mail; an empty text if no problem is known."""
-        services = self._services
+    def _describe_owner(self, job: Job) -> RecipientSchema:
+        channels = self._mirror.table(CHANNELS)
         try:
-            build_owner_channel(
-                job.owner_email, services.mirror.table(CHANNELS), self._writer.decrypt_channel, services.settings()
-            )
+            build_owner_channel(job.owner_email, channels, self._writer.decrypt_channel, self._settings())
         except (DeliveryError, UnusableRecordError) as error:
-            return str(error)
-        return ""
+            return RecipientSchema(OWNER_CHANNEL, "mail", job.owner_email, fault=str(error))
+        return RecipientSchema(OWNER_CHANNEL, "mail", job.owner_email, fault="")
 
 
 def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
@@ -181,11 +166,9 @@ def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     return "receives" if not default_channels(channels) and job_recipients(job, channels) else "default"
 
 
-def _summarize(
-    job: Job, channels: Mapping[str, Channel], shapes: Sequence[RecipientSchema], reports: Sequence[str]
-) -> str:
+def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[RecipientSchema], reports: list[str]) -> str:
     """Say in one line who is notified, and of which events."""
-    notified = [shape.channel for shape in shapes]
+    notified = [receiver.channel for receiver in receivers]
     parts: list[str] = []
     if notified:
         events = _EVENT_WORDS | {NotifyEvent.FAILURE: _describe_threshold(job.notify)}
@@ -200,7 +183,7 @@ def _summarize(
             if (others := resolve_channels(job, escalation.to, channels))
         )
     if notified:
-        parts += _describe_fallbacks(job, channels, [shape.channel for shape in shapes if shape.fault])
+        parts += _describe_fallbacks(job, channels, [receiver.channel for receiver in receivers if receiver.fault])
     if reports:
         parts.append(f"{join_with_and([_REPORT_WORDS[report] for report in reports])}, after every run")
     return "; ".join(parts) or f"nobody: {join_with_and(list(_explain_no_recipients(job, channels)))}"
@@ -209,11 +192,9 @@ def _summarize(
 def _describe_threshold(notify: NotifySettings) -> str:
     if notify.min_failures > 1:
         return f"when it fails {notify.min_failures} times in a row"
-    return (
-        f"when it has been broken for {format_span(notify.min_outage_duration)}"
-        if notify.min_outage_duration
-        else _EVENT_WORDS[NotifyEvent.FAILURE]
-    )
+    if notify.min_outage_duration:
+        return f"when it has been broken for {format_span(notify.min_outage_duration)}"
+    return _EVENT_WORDS[NotifyEvent.FAILURE]
 
 
 def _describe_fallbacks(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:

@@ -8,9 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import ApiContext
-from dkronpy.api.base.scope import CallerScope
+from dkronpy.api.base.context import CallerScope
 from dkronpy.core.model.names import matches_any_pattern
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.features.alerts.kinds import CHANNELS
@@ -23,11 +21,6 @@ _NAME_PATTERN: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 
 class AlertScope(CallerScope):
     """One caller's view of channels and silences, for one response."""
-
-    def __init__(self, context: ApiContext, visibility: Visibility) -> None:
-        super().__init__(
-            visibility, context.services.mirror, context.services.cluster.members, context.channels_by_rule
-        )
 
     def redact_channel(self, channel: Channel) -> Channel:
         """Return a channel whose escalation names no hidden channels."""
@@ -56,19 +49,11 @@ class AlertScope(CallerScope):
         if self._unlimited:
             return silence
         jobs = tuple(filter(self._visibility.sees_any, silence.jobs))
-        own = bool(jobs) and all(map(self._visibility.sees, silence.jobs))
-        return replace(
-            silence,
-            jobs=jobs,
-            nodes=tuple(
-                name for name in silence.nodes if own or any(matches_any_pattern(host, (name,)) for host in self._hosts)
-            ),
-            channels=tuple(
-                name
-                for name in silence.channels
-                if own or any(matches_any_pattern(one, (name,)) for one in self._channels)
-            ),
-        )
+        if jobs and all(map(self._visibility.sees, silence.jobs)):
+            return replace(silence, jobs=jobs)
+        nodes = (name for name in silence.nodes if any(matches_any_pattern(host, (name,)) for host in self._hosts))
+        channels = (name for name in silence.channels if any(matches_any_pattern(c, (name,)) for c in self._channels))
+        return replace(silence, jobs=jobs, nodes=tuple(nodes), channels=tuple(channels))
 
     @cached_property
     def _channels(self) -> list[str]:

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import Annotated, Final, TypeVar
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request, Response
 
-from dkronpy.api.base.access import ANONYMOUS_CALLER, FORBIDDEN_HEADERS, Visibility, author_of, caller, covers_pattern
-from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.access import ANONYMOUS_CALLER, FORBIDDEN_HEADERS, author_of, caller, covers_pattern
+from dkronpy.api.base.describe import schema_ref
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER
 from dkronpy.api.base.parameters import InBody, JobName, PathText
@@ -28,6 +28,7 @@ from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import AcknowledgeSpec, Silence, SilenceSpec
 from dkronpy.features.alerts.state.silences import next_window, silent_until
 from dkronpy.features.alerts.store.silences import ActiveSilences, SilenceWriter, silences_of
+from dkronpy.storage.catalog.chains import get_job_definition
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.storage.catalog.mirror import Mirror, RecordChange
 
@@ -56,9 +57,7 @@ class SilenceCache:
 
 # ---- Silences as callers see them.
 
-_Windows = Annotated[
-    list[dict[str, str]], msgspec.Meta(extra_json_schema={"items": {"$ref": "#/components/schemas/Blackout"}})
-]
+_Windows = Annotated[list[dict[str, str]], msgspec.Meta(extra_json_schema={"items": schema_ref("Blackout")})]
 
 
 class SilenceSchema(msgspec.Struct, frozen=True):
@@ -78,7 +77,7 @@ class SilenceSchema(msgspec.Struct, frozen=True):
     """The times when it applies, if it is a maintenance window."""
     reason: str
     taken: bool
-    """Whether `created_by` has taken the failure of its job."""
+    """Whether `created_by` has acknowledged the failure of its job."""
     created_at: Timestamp
     created_by: str
     """Who made it. For a failure that was handed over: who has it."""
@@ -113,12 +112,8 @@ def describe_silence(id: str, silence: Silence, scope: AlertScope, now: TimeNs) 
     )
 
 
-def describe_silences(
-    context: ApiContext, silences: SilenceWriter, visibility: Visibility, job: str = ""
-) -> list[SilenceSchema]:
+def describe_silences(silences: SilenceWriter, scope: AlertScope, now: TimeNs, job: str = "") -> list[SilenceSchema]:
     """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
-    now = context.services.now()
-    scope = AlertScope(context, visibility)
     return [
         describe_silence(id, silence, scope, now)
         for id, silence in silences.current().items()
@@ -139,30 +134,29 @@ _AcknowledgeBody = Annotated[AcknowledgeSpec, InBody(strict=True)]
 class SilenceRoutes(ContextResource, tag="notifications"):
     _silences: SilenceWriter
 
-    def _replay_creation(self, request: web.Request, replayed: IdempotentRequest) -> web.Response:
+    def _replay_creation(self, request: Request, replayed: IdempotentRequest) -> Response:
         stored = self._mirror.table(SILENCES).get(replayed.id)
         if stored is None or not self._scope(request).sees_silence(stored.value):
             raise result_gone(f"silence {replayed.id}")
         return self._respond(request, replayed.id, stored.value, status=201)
 
     @route("GET /v1/silences", Permission.VIEW, errors=[404])
-    async def silences(self, request: web.Request, job: QueryText) -> list[SilenceSchema]:
-        """The silences, maintenance windows and taken failures that are not over, the oldest first.
+    async def silences(self, request: Request, job: QueryText) -> list[SilenceSchema]:
+        """The silences, maintenance windows and acknowledgements that are not over, the oldest first.
 
         job: Only those that name this job, also by a pattern.
         200: The silences that concern jobs that the caller may see."""
-        visibility = self._context.visibility(request)
         name = resolve_job_name(self._mirror, job) if job else ""
-        if job and name not in visibility.jobs:
+        if job and name not in self._visibility_of(request).jobs:
             raise no_job(job)
-        return describe_silences(self._context, self._silences, visibility, name)
+        return describe_silences(self._silences, self._scope(request), self._now(), name)
 
     @route("POST /v1/silences", Permission.RUN, status=201, errors=[409], replay=_replay_creation)
-    async def create_silence(self, request: web.Request, spec: _SilenceBody) -> JsonResponse[SilenceSchema]:
+    async def create_silence(self, request: Request, spec: _SilenceBody) -> JsonResponse[SilenceSchema]:
         """Hold back the messages for which every given condition holds. Runs and checks go on.
 
         The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it
-        ends, people are told what is still broken. A cluster has at most 1,000 silences.
+        ends, channels are notified of what is still broken. A cluster has at most 1,000 silences.
 
         jobs: Names of jobs. `*` stands for any text.
         nodes: Names of nodes: their alarms, and runs that failed only there.
@@ -174,22 +168,20 @@ class SilenceRoutes(ContextResource, tag="notifications"):
             windows, and that job is broken now or no end is given.
         windows: The times when it applies, for a maintenance window. Their default time zone is the cluster's."""
         spec = _drop_chosen_name(request, spec)
-        visibility = self._context.visibility(request)
-        names = (
-            current if visibility.sees(current := resolve_job_name(self._mirror, name)) else name for name in spec.jobs
-        )
+        visibility = self._visibility_of(request)
+        current_names = {name: resolve_job_name(self._mirror, name) for name in spec.jobs}
+        names = (current if visibility.sees(current) else name for name, current in current_names.items())
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
         _check_jobs(request, self._mirror, known)
         sees_channel = self._scope(request).sees_channel
-        id, silence = await self._silences.create(
-            spec, by=author_of(request), sees=visibility.sees, sees_channel=sees_channel
-        )
+        author = author_of(request)
+        id, silence = await self._silences.create(spec, by=author, sees=visibility.sees, sees_channel=sees_channel)
         return self._respond(request, id, silence, status=201)
 
     @route("DELETE /v1/silences/{silence}", Permission.RUN, errors=[409, 503, 507])
-    async def delete_silence(self, request: web.Request, id: PathText) -> JsonResponse[SilenceSchema]:
-        """End a silence. People are told what is still broken. Returns the silence as it was.
+    async def delete_silence(self, request: Request, id: PathText) -> JsonResponse[SilenceSchema]:
+        """End a silence. Channels are notified of what is still broken. Returns the silence as it was.
 
         silence: The silence's id."""
         stored = self._mirror.table(SILENCES).get(id)
@@ -200,22 +192,20 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         return self._respond(request, id, stored.value)
 
     @route("POST /v1/jobs/{job}/acknowledgement", Permission.RUN, status=201, errors=[409], replay=_replay_creation)
-    async def acknowledge(
-        self, request: web.Request, name: JobName, spec: _AcknowledgeBody
-    ) -> JsonResponse[SilenceSchema]:
-        """Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
+    async def acknowledge(self, request: Request, name: JobName, spec: _AcknowledgeBody) -> JsonResponse[SilenceSchema]:
+        """Acknowledge the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
 
-        for: When it returns to all if it is still broken.
-        reason: A note. By default, that of whoever has it now stays.
+        for: After how long notifications resume if the job is still broken.
+        reason: A note. By default, the note of the current acknowledgement stays.
         name: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
         to: The name of the colleague who gets it. By default, the caller does.
-        201: The silence that says who has taken it."""
+        201: The silence that says who has acknowledged the failure."""
         id, silence = await self._silences.acknowledge(name, _drop_chosen_name(request, spec), by=author_of(request))
         return self._respond(request, id, silence, status=201)
 
     @route("DELETE /v1/jobs/{job}/acknowledgement", Permission.RUN, errors=[409, 503, 507])
-    async def unacknowledge(self, request: web.Request, name: JobName) -> JsonResponse[SilenceSchema]:
-        """Give a job's failure back to everybody. Returns the silence as it was."""
+    async def unacknowledge(self, request: Request, name: JobName) -> JsonResponse[SilenceSchema]:
+        """Withdraw the acknowledgement of a job's failure. Returns the silence as it was."""
         self._context.require_job(name)
         for id, silence in silences_of(self._mirror, name).items():
             if silence.taken:
@@ -223,29 +213,24 @@ class SilenceRoutes(ContextResource, tag="notifications"):
                 return self._respond(request, id, silence)
         raise HttpError(404, f"nobody has taken a failure of job {name!r}")
 
-    def _scope(self, request: web.Request) -> AlertScope:
-        return AlertScope(self._context, self._context.visibility(request))
+    def _scope(self, request: Request) -> AlertScope:
+        return AlertScope(self._context, self._visibility_of(request))
 
-    def _respond(
-        self, request: web.Request, id: str, silence: Silence, status: int = 200
-    ) -> JsonResponse[SilenceSchema]:
-        shape = describe_silence(id, silence, self._scope(request), self._now())
-        return respond(request, shape, status=status)
+    def _respond(self, request: Request, id: str, silence: Silence, status: int = 200) -> JsonResponse[SilenceSchema]:
+        return respond(request, describe_silence(id, silence, self._scope(request), self._now()), status=status)
 
 
-def _drop_chosen_name(request: web.Request, spec: _Spec) -> _Spec:
+def _drop_chosen_name(request: Request, spec: _Spec) -> _Spec:
     """Return the body without its `name` if the caller has signed in, so that nobody can pose as another user."""
     return spec if caller(request) is ANONYMOUS_CALLER else msgspec.structs.replace(spec, name="")
 
 
-def _check_jobs(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
+def _check_jobs(request: Request, mirror: Mirror, jobs: Iterable[str]) -> None:
     """Raise HttpError 403 unless the caller may run every job that these names and patterns could ever stand for."""
     access = caller(request).access
     for name in jobs:
-        stored = mirror.jobs.get(name)
-        if covers_pattern(access, Permission.RUN, name) or (
-            stored is not None and access.allows(Permission.RUN, name, stored.value)
-        ):
-            continue
-        detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"
-        raise HttpError(403, detail, headers=FORBIDDEN_HEADERS)
+        job = get_job_definition(mirror, name)
+        may_run_job = job is not None and access.allows(Permission.RUN, name, job)
+        if not (may_run_job or covers_pattern(access, Permission.RUN, name)):
+            detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"
+            raise HttpError(403, detail, headers=FORBIDDEN_HEADERS)

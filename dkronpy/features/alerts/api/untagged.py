@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
+from msgspec.structs import replace
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.cluster.joining import nodes_of
+from dkronpy.api.cluster.join_command import nodes_of
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import UntaggedPlacement, UntaggedRequest
@@ -71,15 +72,14 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
     _alarms: AlarmWriter
 
     @route("GET /v1/untagged", Permission.VIEW_ALL)
-    async def untagged(self, request: web.Request) -> UntaggedSchema:
-        """The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by
-        name."""
+    async def untagged(self, request: Request) -> UntaggedSchema:
+        """The jobs without tags, by name. They run more than once when a cluster of one node grows."""
         nodes = nodes_of(self._cluster)
         jobs = [UntaggedJobSchema(job.name, explain_untaggable(job, nodes)) for job in self._undecided_jobs()]
         return UntaggedSchema([node.name for node in nodes if node.is_alive], jobs)
 
     @route("POST /v1/untagged", Permission.ADMIN, errors=[404, 409, 503, 507])
-    async def choose_for_untagged(self, request: web.Request, body: _ChoiceBody) -> UntaggedChoiceSchema:
+    async def choose_for_untagged(self, request: Request, body: _ChoiceBody) -> UntaggedChoiceSchema:
         """Choose where these jobs run. That ends the alarm `untagged`.
 
         run_on: `one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node.
@@ -88,7 +88,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         if body.run_on is UntaggedPlacement.ONE:
             return await self._limit_to_one_node(body.jobs, author_of(request))
         if body.jobs:
-            raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
+            raise invalid("jobs", "can't be given with all: choose one for the others first, then all for the rest")
         jobs = self._undecided_jobs()
         if jobs:
             await self._alarms.accept_untagged(max(job.created for job in jobs), by=author_of(request))
@@ -121,9 +121,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
     async def _tag(self, name: str, author: str) -> str | None:
         """Tag a job unless it has tags by now. Return its name, or None if it has been deleted meanwhile."""
         try:
-            await self._catalog.jobs.change(
-                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER_TAGS), by=author
-            )
+            await self._catalog.jobs.change(name, lambda job: replace(job, tags=job.tags or ANY_SERVER_TAGS), by=author)
         except JobNotFoundError:
             return None
         return name

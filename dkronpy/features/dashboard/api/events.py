@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Final, NamedTuple
 from urllib.parse import unquote
 
-from aiohttp import web
+from aiohttp.web import Request, StreamResponse
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
@@ -52,7 +51,6 @@ EVENT_BY_KIND: Final = {
     "pause": "pause",
     "activity": "activity",
 }
-"""The name of the event for each kind of change."""
 
 
 class EventVariant(NamedTuple):
@@ -78,6 +76,7 @@ class EventEncoder(ContextUser):
         new = change.new
         match change.kind:
             case "jobs":
+                # `old` and `new` become None where the reader may not see that version of the job.
                 old, new = (job if job is not None and visibility.sees_version(job) else None for job in (old, new))
                 seen = old is not None or new is not None
                 return EventVariant(_classify_change(old, new), visibility.hidden_relatives(name)) if seen else None
@@ -118,8 +117,8 @@ class EventEncoder(ContextUser):
                 job = self._context.job_json.body(stored, variant.hidden)
                 return b'{"change":"%b","name":%b,"job":%b}' % (what.encode(), encode(change.name), job)
             case "runs" if new is not None and not is_of_deleted_job(self._mirror, new):
-                shape = describe_execution(new, None, with_output=False)
-                return encode(shape if variant.output else without_output(shape))
+                execution = describe_execution(new, None, with_output=False)
+                return encode(execution if variant.output else without_output(execution))
             case "triggers":
                 return encode({"change": what, "job_name": change.name, **asdict(describe_run(int(change.key)))})
             case "backfills":
@@ -130,9 +129,8 @@ class EventEncoder(ContextUser):
                 return encode({"change": what, "name": unquote(change.name)})
             case "calendars":
                 before, after = (None if record is None else record.calendar for record in (change.old, new))
-                return encode(
-                    {"change": "deleted" if after is None else _classify_change(before, after), "name": change.name}
-                )
+                what = "deleted" if after is None else _classify_change(before, after)
+                return encode({"change": what, "name": change.name})
             case "notifications" | "silences":
                 return encode({"change": what, "id": change.name})
             case "leader" if new is not None:
@@ -153,30 +151,23 @@ def _classify_change(old: object, new: object) -> str:
 
 # ---- GET /v1/events: a stream of changes to jobs, executions, triggers and the cluster, and of the overview.
 
-EVENT_NAMES: Final = (
-    *(name for name in dict.fromkeys(EVENT_BY_KIND.values()) if name != "activity"),
-    "overview",
-    "activity",
-)
+_OPT_IN_EVENTS: Final = ("overview", "activity")
+EVENT_NAMES: Final = (*(name for name in dict.fromkeys(EVENT_BY_KIND.values()) if name != "activity"), *_OPT_IN_EVENTS)
 _JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
-_DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES) - {"overview", "activity"}
+_DEFAULT_EVENTS: Final = frozenset(EVENT_NAMES).difference(_OPT_IN_EVENTS)
 _OVERVIEW_INTERVAL_SECONDS: Final = 1.0
 
 
-def _join_repeated(request: web.Request, name: str) -> str:
+def _join_repeated(request: Request, name: str) -> str:
     return ",".join(request.query.getall(name, ()))
 
 
-_EventNames = Annotated[
-    frozenset[str], comma_separated(enum_of(*EVENT_NAMES), partial(parse_choice, EVENT_NAMES), _join_repeated)
-]
-_EventStream = Annotated[web.StreamResponse, MediaTypes({"text/event-stream": schema_ref("Event")})]
+_EVENT_LIST: Final = comma_separated(enum_of(*EVENT_NAMES), partial(parse_choice, EVENT_NAMES), _join_repeated)
+_EventStream = Annotated[StreamResponse, MediaTypes({"text/event-stream": schema_ref("Event")})]
 
 
-@dataclass(frozen=True)
-class EventSubscription:
-    """The `names` of the events that a client has chosen. If `jobs` is not empty, events about other jobs are left
-    out."""
+class EventSubscription(NamedTuple):
+    """The `names` of the events that a client has chosen. With `jobs`, events about other jobs are left out."""
 
     names: frozenset[str]
     jobs: frozenset[str]
@@ -187,8 +178,7 @@ class EventSubscription:
 
 
 class EventRoutes(ContextResource, tag="cluster"):
-    """Sends changes to all connected clients that may know of them, and encodes each change only once, unless it looks
-    different to some clients.
+    """Sends changes to the clients that may see them. Each variant of a change is encoded only once.
 
     Past events are not sent again. An event's id is the store's revision. The first event of every connection is
     `ready`: a client that was disconnected must then read the current state."""
@@ -202,7 +192,9 @@ class EventRoutes(ContextResource, tag="cluster"):
         self._mirror.subscribe(self._on_change)
 
     @route("GET /v1/events", Permission.VIEW, errors=[503], allow_head=False)
-    async def events(self, request: web.Request, only: _EventNames, job: JobNames) -> _EventStream:
+    async def events(
+        self, request: Request, only: Annotated[frozenset[str], _EVENT_LIST], job: JobNames
+    ) -> _EventStream:
         """Server-sent events, as they happen and without replay.
 
         `ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name,
@@ -216,7 +208,7 @@ class EventRoutes(ContextResource, tag="cluster"):
         only: The events to send, separated by commas. Default: all except `overview` and `activity`.
         job: Only send events about these jobs. Events that do not concern a job are always sent."""
         jobs = frozenset(resolve_job_name(self._mirror, name) for name in job)
-        subscription = EventSubscription(only or _DEFAULT_EVENTS, jobs, self._context.visibility(request))
+        subscription = EventSubscription(only or _DEFAULT_EVENTS, jobs, self._visibility_of(request))
         return await self._context.streams.serve(request, lambda stream: self._write(stream, subscription))
 
     async def _write(self, stream: SseStream, subscription: EventSubscription) -> None:

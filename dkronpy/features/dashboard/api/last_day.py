@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, Reason, State
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
@@ -48,19 +48,17 @@ class MinuteTally(msgspec.Struct, gc=False):
     """The largest delay of a scheduled start that was due; -1 if there was none."""
 
 
-class LastDayCounter:
+class LastDayCounter(ContextUser):
     """The last day's results of the visible jobs, or without a `visibility` of all jobs."""
 
     def __init__(self, context: ApiContext, visibility: Visibility | None) -> None:
-        mirror = context.services.mirror
-        self._jobs = mirror.jobs
-        self._history = context.services.history
-        self._deleted_jobs = context.executions.deleted_jobs
-        self._now = context.services.now
+        super().__init__(context)
+        self._jobs = self._mirror.jobs
+        self._deleted_jobs = self._executions.deleted_jobs
         self._visibility = visibility
         self._load_task: asyncio.Task[None] | None = None
         self._reset()
-        self._unsubscribe = mirror.subscribe(self._on_change, mirror.keys.job, mirror.keys.run)
+        self._unsubscribe = self._mirror.subscribe(self._on_change, self._mirror.keys.job, self._mirror.keys.run)
 
     def _reset(self) -> None:
         """Forget all results, so that the results up to now are read from the history again."""
@@ -77,8 +75,7 @@ class LastDayCounter:
             self._load_task.cancel()
 
     def start_loading(self) -> asyncio.Task[None]:
-        """Return the task that reads the time before this server started. If the task raises HistoryError, call this
-        method again."""
+        """Return the task that reads the time before this server started. After a HistoryError, call this again."""
         if self._load_task is None or (self._load_task.done() and self._load_task.exception() is not None):
             self._load_task = asyncio.create_task(self._load_history())
             # Fetching the exception keeps asyncio from logging it if nothing awaits the task.
@@ -147,11 +144,8 @@ class LastDayCounter:
         for change in changes:
             if change.kind == "jobs":
                 self._job_changed(change)
-            elif change.new is not None and self._is_visible(change.name):
+            elif change.new is not None and (self._visibility is None or self._visibility.sees(change.name)):
                 self._run_changed(change.old, change.new)
-
-    def _is_visible(self, job: str) -> bool:
-        return self._visibility is None or self._visibility.sees(job)
 
     def _job_changed(self, change: RecordChange) -> None:
         if change.new is None:
@@ -206,8 +200,7 @@ class LastDayCounter:
                 del self._problems[min(self._problems.values(), key=_end_time).job]
 
     def _minute_at(self, time: TimeNs) -> MinuteTally | None:
-        """Return the minute that includes this time; None if the time is too old, or in the future because of a wrong
-        clock."""
+        """Return the minute of this time; None if it is too old, or in the future because of a wrong clock."""
         number = time // MINUTE
         last = self._now() // MINUTE
         if not last - _RING_MINUTES < number <= last + 1:

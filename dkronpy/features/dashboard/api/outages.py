@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.schemas import JobProblem, Timestamp
 from dkronpy.core.model.outage import Outage, OutageKind, Urgency
@@ -68,7 +68,6 @@ class _BrokenJob(NamedTuple):
 
 
 SortKey = Callable[[_BrokenJob], tuple[int | str, ...]]
-"""A key to sort broken jobs by."""
 
 
 def latest_first(broken: _BrokenJob) -> tuple[int | str, ...]:
@@ -84,10 +83,9 @@ def by_priority(broken: _BrokenJob) -> tuple[int | str, ...]:
     return not broken.urgent, broken.silence != "", severity, -broken.blocks, broken.outage.since, broken.job
 
 
-class OutageLister:
+class OutageLister(ContextUser):
     def __init__(self, context: ApiContext, active: SilenceCache) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
+        super().__init__(context)
         self._blocked: Mapping[str, list[str]] | None = None
         self._generation = 0
         """Increases whenever `_blocked` is dropped."""
@@ -101,7 +99,7 @@ class OutageLister:
         blocked = await self._blocked_jobs()
         silences = self._active.get()
         jobs = visibility.jobs
-        now = self._context.services.now()
+        now = self._now()
         stored_silences = dict(self._mirror.table(SILENCES))
         broken: list[_BrokenJob] = []
         async for name in cooperatively(list(visibility.outages)):
@@ -110,9 +108,8 @@ class OutageLister:
                 continue
             urgent = jobs[name].value.notify.level is Urgency.URGENT
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
-            broken.append(
-                _BrokenJob(name, outage, silences.covering_id(name, state), state.is_flapping, urgent, blocks)
-            )
+            silence = silences.covering_id(name, state)
+            broken.append(_BrokenJob(name, outage, silence, state.is_flapping, urgent, blocks))
         scope = AlertScope(self._context, visibility)
         return len(broken), [
             OutageSchema(
@@ -136,14 +133,14 @@ class OutageLister:
         if self._blocked is not None:
             return self._blocked
         mirror = self._mirror
-        changes = self._generation
+        generation = self._generation
         blocked = defaultdict[str, list[str]](list)
         dependents = {name for names in mirror.dependents.values() for name in names}
         async for name in cooperatively(dependents, _JOBS_PER_TURN):
             for blocker in find_blocking_ancestors(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
                 blocked[blocker].append(name)
         # Other tasks have run meanwhile, so the result is only cached if nothing has changed.
-        if changes == self._generation:
+        if generation == self._generation:
             self._blocked = blocked
         return blocked
 

@@ -7,7 +7,7 @@ from collections import Counter
 from typing import Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
@@ -17,8 +17,8 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import (
     Availability,
     CheckResult,
-    ExecutionState,
     PauseSchema,
+    StateName,
     Timestamp,
     describe_pause,
     seconds_or_null,
@@ -38,7 +38,7 @@ from dkronpy.features.alerts.api.silences import SilenceSchema, describe_silence
 from dkronpy.features.alerts.model.notification import Alarm, alarm_title, node_of_alarm
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.silences import SilenceWriter
-from dkronpy.features.dashboard.api.last_day import LastDayCounter, MinuteTally
+from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounter, MinuteTally
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
 from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
@@ -53,7 +53,7 @@ class RunInShortSchema(msgspec.Struct, frozen=True, gc=False):
 
     id: str
     job_name: str
-    state: ExecutionState
+    state: StateName
     reason: str
     trigger: str
     node_name: str
@@ -102,7 +102,7 @@ class JobCountsSchema(msgspec.Struct, frozen=True):
     failing: int
     in_outage: int
     shadow: int
-    """Shadows count in `total`, `disabled` and `moving`, but in no other figure."""
+    """Shadows count in `total`, `disabled` and `moving`, but in no other number."""
     moving: int
     """The jobs that are being migrated from an old scheduler."""
 
@@ -164,7 +164,7 @@ class OverviewSchema(msgspec.Struct, frozen=True):
     issues: list[str]
     """What is wrong with this server."""
     warnings: list[str]
-    """Faults that don't keep this server from working, or not yet, and that no alarm tells of."""
+    """Faults that don't keep this server from working, or not yet, and that no alarm covers."""
     alarms: list[AlarmSchema]
     """The faults that the cluster has now, the oldest first."""
     lag: float
@@ -226,10 +226,9 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         self._silences = silences
 
     @route("GET /v1/overview", Permission.VIEW, errors=[503])
-    async def overview(self, request: web.Request) -> OverviewSchema:
-        """The cluster's health, running executions, the last day's problems, and upcoming fires, as this server
-        sees them."""
-        return await self.build(self._context.visibility(request), whole=True)
+    async def overview(self, request: Request) -> OverviewSchema:
+        """This server's view of the cluster's health, running executions, the last day's problems and next fires."""
+        return await self.build(self._visibility_of(request), whole=True)
 
     async def build(self, visibility: Visibility, *, whole: bool = False) -> OverviewSchema:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
@@ -237,48 +236,33 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         last_day = self._last_days.get(visibility)
         next_fires = self._next_fires.get(visibility)
         reading = last_day.start_loading()
-        finding = next_fires.refresh(self._now())
-        checking = self._history_check.check()
-        # All requests share these tasks, so a cancelled request must not cancel them.
-        if whole:
-            await asyncio.shield(reading)
-            await asyncio.shield(finding)
-            await asyncio.shield(checking)
-        for task in (reading, finding, checking):
-            if task.done():
-                await task  # raises the task's exception, if any
+        for task in (reading, next_fires.refresh(self._now()), self._history_check.check()):
+            # All requests share these tasks, so a cancelled request must not cancel them. Awaiting a task that is done
+            # raises its exception.
+            if whole or task.done():
+                await asyncio.shield(task)
         _, outages = await self._outages.list_first(latest_first, visibility, SHOWN_OUTAGES)
-        complete = reading.done() and next_fires.is_ready
         now = self._now()
-        cluster = self._cluster
-        mirror = self._mirror
-        settings = self._settings()
         scope = AlertScope(self._context, visibility)
         members = scope.members
-        in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
+        in_flight = [run for run in self._mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
-        day = last_day.minutes(1440)
+        day = last_day.minutes(MINUTES_PER_DAY)
         states = Counter(run.state for run in running)
-        alarms = [
-            AlarmSchema(
-                name, _visible_text(alarm, visibility), format_rfc3339(alarm.since), alarm.by, node_of_alarm(name)
-            )
-            for name, alarm in open_alarms(mirror).items()
-            if scope.may_read(f"{name} {_visible_text(alarm, visibility)}")
-        ]
-        warnings = filter(scope.may_read, self._services.warnings())
+        alarms = [_describe_alarm(name, alarm, visibility) for name, alarm in open_alarms(self._mirror).items()]
+        alarms = [alarm for alarm in alarms if scope.may_read(f"{alarm.name} {alarm.text}")]
+        warnings = [text for text in self._services.warnings() if not _is_covered_by_alarm(text, alarms)]
         return OverviewSchema(
-            complete=complete,
-            node=settings.node_name,
+            complete=reading.done() and next_fires.is_ready,
+            node=self._settings().node_name,
             version=__version__,
-            leader=cluster.leader(),
-            epoch=mirror.epoch.value.epoch if mirror.epoch is not None else 0,
-            backend=str(settings.backend),
-            store="ok" if mirror.healthy else "unavailable",
+            leader=self._cluster.leader(),
+            epoch=self._mirror.epoch.value.epoch if self._mirror.epoch is not None else 0,
+            backend=str(self._settings().backend),
+            store="ok" if self._mirror.healthy else "unavailable",
             history="ok" if self._history_check.is_available else "unavailable",
             issues=[*filter(scope.may_read, self._services.faults())],
-            warnings=[warning for warning in warnings if not _is_covered_by_alarm(warning, alarms)]
-            + self._dependency_warnings(visibility),
+            warnings=[*filter(scope.may_read, warnings), *self._dependency_warnings(visibility)],
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
             pause=describe_pause(self._context.shown_pause, standby=self._context.is_standby),
@@ -287,12 +271,12 @@ class OverviewRoutes(ContextResource, tag="cluster"):
                 failed=sum(member.status is MemberStatus.FAILED for member in members),
                 left=sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
                 servers=sum(member.is_alive and member.is_server for member in members),
-                drained=sum(member.is_alive and member.name in mirror.drains for member in members),
+                drained=sum(member.is_alive and member.name in self._mirror.drains for member in members),
             ),
             jobs=self._count_jobs(visibility),
             in_flight=InFlightCountsSchema(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
             outages=outages,
-            silences=describe_silences(self._context, self._silences, visibility),
+            silences=describe_silences(self._silences, scope, now),
             runs=[summarize_run(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
             problems=[summarize_run(run) for run in last_day.problems()[:SHOWN_RUNS]],
             day=DayCountsSchema(**{name: sum(getattr(minute, name) for minute in day) for name in _RESULT_NAMES}),
@@ -315,8 +299,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     def _count_jobs(self, visibility: Visibility) -> JobCountsSchema:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs = visibility.jobs
-        states = self._mirror.states
-        failed = (name for name, entry in states.items() if entry.value.status in failing)
+        failed = (name for name, entry in self._mirror.states.items() if entry.value.status in failing)
         return JobCountsSchema(
             total=len(jobs),
             disabled=sum(entry.value.disabled for entry in jobs.values()),
@@ -330,9 +313,10 @@ class OverviewRoutes(ContextResource, tag="cluster"):
 _RESULT_NAMES: Final = DayCountsSchema.__struct_fields__
 
 
-def _visible_text(alarm: Alarm, visibility: Visibility) -> str:
-    """Return an alarm's text, or only its title if the caller sees only some jobs: a title never names a job."""
-    return alarm.text if visibility.unlimited else alarm_title(alarm.title, alarm.text)
+def _describe_alarm(name: str, alarm: Alarm, visibility: Visibility) -> AlarmSchema:
+    """A caller who sees only some jobs gets the alarm's title instead of its text, because a title names no job."""
+    text = alarm.text if visibility.unlimited else alarm_title(alarm.title, alarm.text)
+    return AlarmSchema(name, text, format_rfc3339(alarm.since), alarm.by, node_of_alarm(name))
 
 
 def _is_covered_by_alarm(warning: str, alarms: list[AlarmSchema]) -> bool:

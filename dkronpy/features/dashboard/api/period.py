@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
@@ -36,7 +36,6 @@ from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, S
 from dkronpy.features.dashboard.api.overview import RunInShortSchema, summarize_run
 from dkronpy.features.dashboard.api.period_counts import RESULT_STATES, BucketsSchema, Period, PeriodCounter
 from dkronpy.storage.catalog.job_names import state_of
-from dkronpy.storage.catalog.mirror import RecordChange
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import to_single_line
@@ -61,7 +60,7 @@ class BrokenJobSchema(OutageSchema, frozen=True):
     """A job that does not work, with its newest bad run."""
 
     external: bool
-    """Whether the job runs elsewhere."""
+    """Whether the job is external."""
     last_line: str
     """The last line of the output of `run`."""
     run: RunInShortSchema | UnsetType
@@ -74,7 +73,7 @@ class BrokenJobSchema(OutageSchema, frozen=True):
     updated_by: str
     """Who changed the job last, or created it. Empty if that is not known."""
     may_run: bool = False
-    """Whether the caller may run the job, and so take or silence it."""
+    """Whether the caller may run the job, and so acknowledge or silence it."""
 
 
 class RecoveredJobSchema(msgspec.Struct, frozen=True):
@@ -84,7 +83,7 @@ class RecoveredJobSchema(msgspec.Struct, frozen=True):
     recovered: Timestamp | None
     """When it worked again; null if it has not succeeded since."""
     external: bool
-    """Whether the job runs elsewhere."""
+    """Whether the job is external."""
     run: RunInShortSchema
     last_line: str
     """The last line of that run's output."""
@@ -104,16 +103,16 @@ class PeriodFailures(ContextUser):
         """Return the number of ongoing outages that began before the period's end, and the first of them in `order`."""
         count, first = await self._outages.list_first(order, visibility, MAX_LISTED_JOBS, period.until)
         shown = [  # A job may have been deleted during the wait.
-            (shape, stored.value, outage)
-            for shape in first
-            if (stored := visibility.jobs.get(shape.job)) and (outage := state_of(self._mirror, shape.job).outage)
+            (item, stored.value, outage)
+            for item in first
+            if (stored := visibility.jobs.get(item.job)) and (outage := state_of(self._mirror, item.job).outage)
         ]
         runs = await self._find_last_runs((job.name, outage) for _, job, outage in shown)
-        lines = await read_last_lines(self._context.executions, visibility, [run for run in runs if run is not None])
+        lines = await read_last_lines(self._executions, visibility, [run for run in runs if run is not None])
         authors = await asyncio.gather(*(self._find_author(job) for _, job, _ in shown))
         return count, [
             BrokenJobSchema(
-                **asdict(shape),
+                **asdict(item),
                 external=job.is_external,
                 run=UNSET if run is None else summarize_run(run),
                 last_line="" if run is None else lines[run.key],
@@ -123,7 +122,7 @@ class PeriodFailures(ContextUser):
                 updated_at=time_or_null(job.since),
                 updated_by=author,
             )
-            for (shape, job, _), run, author in zip(shown, runs, authors, strict=True)
+            for (item, job, _), run, author in zip(shown, runs, authors, strict=True)
         ]
 
     async def _find_author(self, job: Job) -> str:
@@ -138,27 +137,22 @@ class PeriodFailures(ContextUser):
 
     async def list_recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobSchema], bool]:
         """Return the recovered jobs with the latest failures, and whether all failures in the period were examined."""
-        executions, complete = await self._context.executions.newest(
-            period.query(_FAILED_STATES, visibility.names), _MAX_READ_FAILURES
-        )
+        query = period.query(_FAILED_STATES, visibility.names)
+        executions, complete = await self._executions.newest(query, _MAX_READ_FAILURES)
         failed: dict[str, list[Execution]] = {}
         for execution in executions:
             failed.setdefault(execution.job, []).append(execution)
-        for name, run in zip(
-            ended := self._ended_outages(period, visibility), await self._find_last_runs(ended.items()), strict=True
-        ):
+        ended = self._ended_outages(period, visibility)
+        for name, run in zip(ended, await self._find_last_runs(ended.items()), strict=True):
             if run is not None:
                 failed.setdefault(name, [run])
         jobs = visibility.jobs
-        candidates = [
-            runs
-            for name, runs in failed.items()
-            if name in jobs and not jobs[name].value.shadow and name not in self._mirror.outages
-        ]
+        working = (name for name in failed if name in jobs and name not in self._mirror.outages)
+        candidates = [failed[name] for name in working if not jobs[name].value.shadow]
         latest = heapq.nlargest(MAX_LISTED_JOBS, candidates, key=lambda runs: runs[0].group)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
         times = await asyncio.gather(*map(self._find_recovery_time, shown))
-        lines = await read_last_lines(self._context.executions, visibility, shown)
+        lines = await read_last_lines(self._executions, visibility, shown)
         return [
             RecoveredJobSchema(
                 job=run.job,
@@ -180,7 +174,7 @@ class PeriodFailures(ContextUser):
             if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
                 return execution
             query = ExecutionQuery(job=execution.job, group=execution.group)
-            failures, _ = await self._context.executions.page(query, limit=MAX_EXECUTIONS_PER_RUN)
+            failures, _ = await self._executions.page(query, limit=MAX_EXECUTIONS_PER_RUN)
             if failures and not Run(failures).was_retried(execution):
                 return execution
         return None
@@ -206,27 +200,26 @@ class PeriodFailures(ContextUser):
         """Return the newest run of the outage; None if the history no longer keeps it."""
         states = None if outage.problem is OutageKind.UNUSUAL else _UNSUCCESSFUL_STATES
         query = ExecutionQuery(job=job, states=states, until=outage.last)
-        page, _ = await self._context.executions.page(query, limit=1)
+        page, _ = await self._executions.page(query, limit=1)
         return page[0] if page else None
 
     async def _find_recovery_time(self, run: Execution) -> TimeNs | None:
         """Return when the run's job worked again; None if it has not succeeded since."""
-        state = self._mirror.states.get(run.job)
-        outage = None if state is None else state.value.outage
+        outage = state_of(self._mirror, run.job).outage
         if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
             return outage.ended
         later = ExecutionQuery(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
-        newest, _ = await self._context.executions.page(later, limit=1)
+        newest, _ = await self._executions.page(later, limit=1)
         if not newest:
             return None
         start = run.group + 1
         length = MINUTE
         while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
             step = replace(later, since=start, until=start + length - 1)
-            if runs := (await self._context.executions.page(step, limit=_PAGE_SUCCESSES))[0]:
+            if runs := (await self._executions.page(step, limit=_PAGE_SUCCESSES))[0]:
                 return runs[-1].finished
-            start = start + length
-            length = length * 8
+            start += length
+            length *= 8
         return newest[0].finished
 
 
@@ -278,15 +271,12 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         self._failures = PeriodFailures(context, outages)
         self._cache: dict[tuple[Period, SortKey, Visibility | None], tuple[float, asyncio.Task[PeriodSchema]]] = {}
         """The latest responses with their expiry in loop time. Callers who see everything have None in the key."""
-        self._mirror.subscribe(self._on_silence_change, SILENCES)
-
-    def _on_silence_change(self, _: Sequence[RecordChange]) -> None:
-        """Drop the cache, so that users see at once what they have silenced or acknowledged."""
-        self._cache.clear()
+        # Users expect to see at once what they have silenced or acknowledged.
+        self._mirror.subscribe(lambda _: self._cache.clear(), SILENCES)
 
     @route("GET /v1/period", Permission.VIEW, errors=[503])
     async def period(
-        self, request: web.Request, since: QueryTime, until: QueryTime, worst_first: Deferred[FalseByDefault]
+        self, request: Request, since: QueryTime, until: QueryTime, worst_first: Deferred[FalseByDefault]
     ) -> PeriodSchema:
         """What happened in a period, and which jobs are still broken.
 
@@ -300,7 +290,7 @@ class PeriodRoutes(ContextResource, tag="cluster"):
             silenced it; it fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken
             for longer."""
         period = self._resolve_period(since, until)
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         order = by_priority if worst_first() else by_severity
         key = period, order, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
@@ -335,5 +325,5 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         if since is None:
             since = max(until - until % MINUTE - MINUTES_PER_DAY * MINUTE, 0)
         if since > until:
-            raise invalid(("since", "must be earlier than until, which is now by default"))
+            raise invalid("since", "must be earlier than until, which is now by default")
         return Period(since, until)

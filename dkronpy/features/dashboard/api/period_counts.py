@@ -50,11 +50,8 @@ class Period:
         length = self.until - self.since
         whole_days = (length // ((_MAX_BUCKETS - 1) * DAY) + 1) * DAY
         step = next((step for step in _BUCKET_LENGTHS_NS if length < (_MAX_BUCKETS - 1) * step), whole_days)
-        first = self.since - self.since % step
-        return step, [
-            Period(max(start, self.since), min(start + step - 1, self.until))
-            for start in range(first, self.until + 1, step)
-        ]
+        starts = range(self.since - self.since % step, self.until + 1, step)
+        return step, [Period(max(start, self.since), min(start + step - 1, self.until)) for start in starts]
 
     def query(self, states: frozenset[State], jobs: frozenset[str] | None) -> ExecutionQuery:
         return ExecutionQuery(states=states, since=self.since, until=self.until, jobs=jobs)
@@ -87,9 +84,7 @@ class PeriodCounter(ContextUser):
         jobs = visibility.names
         await asyncio.shield(last_day.start_loading())
         step, buckets = period.buckets()
-        columns: dict[str, Any] = {
-            name: await self._count_buckets(states, jobs, period, buckets) for name, states in RESULT_STATES.items()
-        }
+        columns: dict[str, Any] = {name: await self._count_buckets(name, jobs, period) for name in RESULT_STATES}
         if any(columns["skipped"]) and (shadows := self._find_shadows(period, visibility)):
             counts = zip(columns["skipped"], buckets, strict=True)
             columns["skipped"] = await asyncio.gather(*(self._subtract_shadows(shadows, *count) for count in counts))
@@ -102,7 +97,7 @@ class PeriodCounter(ContextUser):
         complete = True
         if period.since < (oldest := last_day.oldest()):
             older = Period(period.since, min(period.until, oldest - 1)).query(_RAN_STATES, jobs)
-            executions, complete = await self._context.executions.newest(older, _MAX_READ_EXECUTIONS)
+            executions, complete = await self._executions.newest(older, _MAX_READ_EXECUTIONS)
             for execution in executions:
                 index = (execution.group - first) // step
                 if execution.start_delay is not None:
@@ -125,18 +120,15 @@ class PeriodCounter(ContextUser):
             if until >= bucket.since:
                 by_end[min(until, bucket.until)].add(name)
         for until, names in by_end.items():
-            skipped -= await self._services.history.count(
-                Period(bucket.since, until).query(RESULT_STATES["skipped"], frozenset(names))
-            )
+            query = Period(bucket.since, until).query(RESULT_STATES["skipped"], frozenset(names))
+            skipped -= await self._history.count(query)
         return max(skipped, 0)  # more may have been recorded in the meantime
 
-    async def _count_buckets(
-        self, states: frozenset[State], jobs: frozenset[str] | None, period: Period, buckets: list[Period]
-    ) -> list[int]:
-        """Return how many executions in these states were due in each bucket."""
+    async def _count_buckets(self, result: str, jobs: frozenset[str] | None, period: Period) -> list[int]:
+        """Return how many executions with this result were due in each bucket."""
+        states = RESULT_STATES[result]
+        _, buckets = period.buckets()
         # One query saves a count for each bucket if the period has no such executions.
-        if not (await self._services.history.query(period.query(states, jobs), limit=1)).executions:
+        if not (await self._history.query(period.query(states, jobs), limit=1)).executions:
             return [0] * len(buckets)
-        return list(
-            await asyncio.gather(*(self._services.history.count(bucket.query(states, jobs)) for bucket in buckets))
-        )
+        return list(await asyncio.gather(*(self._history.count(bucket.query(states, jobs)) for bucket in buckets)))

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from pydantic import AfterValidator
 
 from dkronpy.api.base.access import author_of
@@ -51,15 +51,14 @@ class SavedViewRoutes(ContextResource, tag="cluster"):
     _views: SavedViewWriter
 
     @route("GET /v1/views", Permission.VIEW)
-    async def views(self, request: web.Request) -> list[SavedViewSchema]:
-        """The views of the dashboard that are saved for everybody, by name. Those of a job that your roles don't show
-        are left out."""
-        sees = self._context.visibility(request).sees
+    async def views(self, request: Request) -> list[SavedViewSchema]:
+        """The dashboard's views that are saved for everybody, by name, except views of jobs that your roles hide."""
+        sees = self._visibility_of(request).sees
         views = ((name, self._mirror.table(VIEWS)[name].value) for name in sorted(self._mirror.table(VIEWS)))
         return [_describe_view(name, view) for name, view in views if all(map(sees, view.jobs))]
 
     @route(f"PUT {_VIEW_PATH}", Permission.EDIT_ALL, errors=[503, 507])
-    async def put_view(self, request: web.Request, name: _ViewName, body: _ViewBody) -> JsonResponse[SavedViewSchema]:
+    async def put_view(self, request: Request, name: _ViewName, body: _ViewBody) -> JsonResponse[SavedViewSchema]:
         """Save a view of the dashboard for everybody, or change its address. There can be 50.
 
         address: What follows `/ui/`, such as `#/jobs?status=outage`.
@@ -70,7 +69,7 @@ class SavedViewRoutes(ContextResource, tag="cluster"):
         return respond(request, _describe_view(spec.name, new), status=201 if old is None else 200)
 
     @route(f"DELETE {_VIEW_PATH}", Permission.EDIT_ALL, errors=[503])
-    async def delete_view(self, request: web.Request, name: _ViewName) -> SavedViewSchema:
+    async def delete_view(self, request: Request, name: _ViewName) -> SavedViewSchema:
         """Delete a saved view. Returns the view as it was."""
         old = await self._views.delete(name, by=author_of(request)) if name in self._mirror.table(VIEWS) else None
         if old is None:

@@ -1,4 +1,5 @@
-"""/v1/comparisons: during a migration, shows whether each job fires at the same times here as at its old scheduler."""
+"""/v1/comparisons: during a migration, shows whether each job fires at the same times in this cluster ("here") as at
+its old scheduler ("there")."""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ from functools import partial
 from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, forbidden
 from dkronpy.api.base.describe import STRING, Doc, JsonObject
@@ -20,6 +21,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import DurationNs, parse_duration
 from dkronpy.features.migration.api.schemas import (
     ComparisonDetailsSchema,
@@ -59,6 +61,7 @@ _LIMITS: Final[dict[str, JsonObject | None]] = {
 _ObservationsBody = Annotated[bytes, InBody(_ObservationsRequest, read_body, required=True, adjust=_LIMITS)]
 _AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=DEFAULT_AGREEMENT_NS)
 _AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
+_JobNames = Annotated[QueryTexts, Alias("job")]
 
 
 @dataclass(eq=False, repr=False)
@@ -66,11 +69,8 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     _comparisons: ComparisonStore
 
     @route("GET /v1/comparisons", Permission.VIEW, errors=[404, 503])
-    async def comparisons(
-        self, request: web.Request, agreed_for: _AgreedFor, names: Annotated[QueryTexts, Alias("job")]
-    ) -> list[ComparisonSchema]:
-        """How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come
-        first.
+    async def comparisons(self, request: Request, agreed_for: _AgreedFor, names: _JobNames) -> list[ComparisonSchema]:
+        """How the shadows and the other jobs with a counterpart compare with their old schedulers, the worst first.
 
         job: Only these jobs."""
         if names:
@@ -79,24 +79,19 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
         assessments, _ = await self._assess(jobs, agreed_for())
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
-        shapes = [
-            describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name]) for job in jobs
-        ]
-        return shapes
+        return [describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name]) for job in jobs]
 
     @route("GET /v1/jobs/{job}/comparison", Permission.VIEW, errors=[503])
-    async def get_comparison(
-        self, request: web.Request, name: JobName, agreed_for: _AgreedFor
-    ) -> ComparisonDetailsSchema:
+    async def get_comparison(self, request: Request, name: JobName, agreed_for: _AgreedFor) -> ComparisonDetailsSchema:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
         job = self._require_compared(request, name)
         assessments, records = await self._assess([job], agreed_for())
-        output = self._context.visibility(request).allows(Permission.OUTPUT, job.name)
+        output = self._visibility_of(request).allows(Permission.OUTPUT, job.name)
         migration = get_migration(self._mirror, job.name)
         return describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
 
     @route("POST /v1/comparisons", Permission.EDIT, errors=[404, 503, 507])
-    async def add_observations(self, request: web.Request, body: _ObservationsBody) -> None:
+    async def add_observations(self, request: Request, body: _ObservationsBody) -> None:
         """Add what old schedulers did, from a copy of their records. Time that has been compared already is left out.
 
         observations: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns
@@ -108,22 +103,22 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         try:
             observations = msgspec.json.decode(body, type=_ObservationsRequest).observations
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise invalid(("", f'{error}: send {{"observations": [...]}}, as dkron compare --log does')) from None
+            raise invalid("", f'{error}: send {{"observations": [...]}}, as dkron compare --log does') from None
         for index, observation in enumerate(observations):
             job = self._require_compared(request, observation.job)
-            if not self._context.visibility(request).allows(Permission.EDIT, job.name):
+            if not self._visibility_of(request).allows(Permission.EDIT, job.name):
                 raise forbidden(Permission.EDIT, job.name)
             if get_migration(self._mirror, job.name) is None:
                 raise _not_compared(job.name)
             if errors := [(f"observations.{index}.{field}", message) for field, message in _find_errors(observation)]:
-                raise invalid(*errors)
+                raise SpecError(errors)
         await self._comparisons.add(observations, from_file=True)
         for name in dict.fromkeys(observation.job for observation in observations):
             self._auditor.record(author_of(request), AuditAction.IMPORTED, ObjectKind.JOB, name, "old runs")
 
-    def _require_compared(self, request: web.Request, name: str) -> Job:
+    def _require_compared(self, request: Request, name: str) -> Job:
         """Return a job that has a comparison. Raises HttpError 404."""
-        if not self._context.visibility(request).sees(name):
+        if not self._visibility_of(request).sees(name):
             raise no_job(name)
         job = self._context.require_job(name).value
         if not self._is_compared(job):
@@ -145,12 +140,10 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:
                 assessments[name] = assess(job, migration, records.get(name), agreed_for, now)
-        dependents = {
-            job.name: assess_dependent(assessments[root.name] for root in roots[job.name])
-            for job in jobs
-            if job.parents
-        }
-        return assessments | dependents, records
+        for job in jobs:
+            if job.parents:
+                assessments[job.name] = assess_dependent(assessments[root.name] for root in roots[job.name])
+        return assessments, records
 
     def _find_roots(self, job: Job) -> list[Job]:
         """Return the job's compared ancestors that have no parents, or the job itself if it has no parents."""
@@ -162,9 +155,8 @@ def _find_errors(observation: Observation) -> Iterator[tuple[str, str]]:
         yield "until", "must be a time in ns since the epoch, and not before since"
     if any(len(node) > _MAX_NODE_CHARS for node in (observation.node, *(run.node for run in observation.runs))):
         yield "node", f"may have at most {_MAX_NODE_CHARS} characters"
-    if not all(
-        0 <= (time or 0) <= _MAX_TIME_NS for run in observation.runs for time in (run.started, run.fire, run.finished)
-    ):
+    times = (time or 0 for run in observation.runs for time in (run.started, run.fire, run.finished))
+    if not all(0 <= time <= _MAX_TIME_NS for time in times):
         yield "runs", "must have times in ns since the epoch"
     if not all(abs(run.exit_code or 0) < 2**32 for run in observation.runs):
         yield "runs", "must have exit codes of at most 32 bits"

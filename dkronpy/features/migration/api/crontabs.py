@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.job_json import cooperatively
@@ -70,7 +70,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
     """Converts a crontab, given the existing jobs. Raises SpecError."""
 
     @route("POST /v1/crontab/preview", Permission.EDIT)
-    async def preview_crontab(self, request: web.Request, pasted: _CrontabBody) -> CrontabPreviewSchema:
+    async def preview_crontab(self, request: Request, pasted: _CrontabBody) -> CrontabPreviewSchema:
         """The jobs that the lines of a crontab would become, without creating them.
 
         Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own
@@ -87,38 +87,33 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         prefix: Goes before the names that the server suggests.
         names: Names to use instead, by the number of the line."""
         parse_field("timezone", get_zone, pasted.timezone or "UTC")
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         stored = [job.value for job in visibility.jobs.values()]
         system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
-        shapes = [
-            self._describe_line(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
+        rows = [
+            self._describe(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
             async for line in cooperatively(lines, _LINES_PER_TURN)
         ]
-        return CrontabPreviewSchema(system, cron.value, question or None, shapes)
+        return CrontabPreviewSchema(system, cron.value, question or None, rows)
 
-    def _describe_line(
-        self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool
-    ) -> CrontabLineSchema:
-        """Validate a line's job. The caller may use the `secrets`, and `shared` says that another line has the same
-        name."""
-        shape = CrontabLineSchema(
-            line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, []
-        )
+    def _describe(self, line: PastedLine, visibility: Visibility, secrets: Set[str], shared: bool) -> CrontabLineSchema:
+        """Validate a line's job. The caller may use the `secrets`. `shared` says that another line has its name."""
+        row = CrontabLineSchema(line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, [])
         if line.problem:
-            return msgspec.structs.replace(shape, errors=[FieldErrorSchema("", line.problem)])
+            return msgspec.structs.replace(row, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
             job = validate_job(line.job, now=now, secrets=secrets)
         except SpecError as error:
-            return msgspec.structs.replace(shape, errors=[FieldErrorSchema(*each) for each in error.errors])
+            return msgspec.structs.replace(row, errors=[FieldErrorSchema(*each) for each in error.errors])
         errors = [*self._context.scope_of(visibility).refusals(None, job)]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
         mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in find_warnings(job)]
         return msgspec.structs.replace(
-            shape,
+            row,
             description=describe_schedule(job),
             fires=next_fires(self._context.exclusions, job, compile_schedule(job), now, _SHOWN_FIRES),
             notes=[*line.notes, *self._context.provisions.find_missing(job), *mistakes],

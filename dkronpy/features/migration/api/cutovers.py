@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Annotated
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.parameters import InBody, WritableJob
@@ -24,17 +24,13 @@ from dkronpy.features.migration.store.migrations import MigrationWriter, get_mig
 
 
 class CutoverRequestBody(Document, frozen=True, gc=False, omit_defaults=True):
-    """The body of a request to cut a job over or to roll it back."""
-
     by_hand: bool = False
     """Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`."""
 
 
 class FinishCutoverBody(Document, frozen=True, gc=False, omit_defaults=True):
-    """The body of a request that finishes a manual cutover."""
-
     at: Time = None
-    """When you did that; now, if it is not given."""
+    """When you switched the old scheduler; now, if it is not given."""
 
 
 _CutoverBody = Annotated[CutoverRequestBody, InBody(no_synonyms=("by_hand",))]
@@ -59,15 +55,15 @@ class MoveSchema(msgspec.Struct, frozen=True):
     scheduler: OldScheduler
     side: MigrationSide
     by_hand: bool
-    """Whether the switch waits for a person."""
+    """Whether the cutover waits for a person."""
     fires_wait_since: Timestamp | None
-    """Since when its fires have been waiting for the end of the switch."""
+    """Since when its fires have been waiting for the end of the cutover."""
     waiting: str
-    """Why the switch is not done yet."""
+    """Why the cutover is not done yet."""
     failure: str
-    """Why the newest switch was called off."""
+    """Why the newest cutover was called off."""
     cut: Timestamp | None
-    """The time of the newest switch. One side has run the fires up to this time, and the other runs the later fires."""
+    """The time of the newest cutover. One side has run the fires up to this time, and the other runs the rest."""
 
 
 def side_of(job: Job, migration: Migration | None) -> MigrationSide:
@@ -92,29 +88,27 @@ def describe_migration(job: Job, migration: Migration) -> MoveSchema:
 
 @dataclass(eq=False, repr=False)
 class CutoverRoutes(ContextResource, tag="jobs"):
-    _moves: MigrationWriter
+    _migrations: MigrationWriter
 
     @route("GET /v1/moves", Permission.VIEW)
-    async def moves(self, request: web.Request) -> list[MoveSchema]:
+    async def moves(self, request: Request) -> list[MoveSchema]:
         """The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name."""
-        visible = self._context.visibility(request).jobs
-        return [
-            describe_migration(job, migration) for job, migration in migrating_jobs(self._mirror) if job.name in visible
-        ]
+        jobs = self._visibility_of(request).jobs
+        return [describe_migration(job, record) for job, record in migrating_jobs(self._mirror) if job.name in jobs]
 
     @route("PUT /v1/jobs/{job}/counterpart", Permission.ADMIN, errors=[409, 503, 507])
-    async def set_counterpart(self, request: web.Request, job: WritableJob, body: _CounterpartBody) -> None:
-        """Say where the job's old scheduler has it. The cluster then watches it there, and can switch it."""
+    async def set_counterpart(self, request: Request, job: WritableJob, body: _CounterpartBody) -> None:
+        """Say where the job's old scheduler has it. The cluster then watches it there, and can cut it over."""
         # Only an administrator may do this, because nodes read and change the files that a counterpart names.
-        await self._moves.set_counterpart(job.name, body, by=author_of(request))
+        await self._migrations.set_counterpart(job.name, body, by=author_of(request))
 
     @route("DELETE /v1/jobs/{job}/counterpart", Permission.ADMIN, errors=[409, 503, 507])
-    async def forget_counterpart(self, request: web.Request, job: WritableJob) -> None:
+    async def forget_counterpart(self, request: Request, job: WritableJob) -> None:
         """Forget the job's counterpart and its comparison. Both sides stay as they are."""
-        await self._moves.set_counterpart(job.name, None, by=author_of(request))
+        await self._migrations.set_counterpart(job.name, None, by=author_of(request))
 
     @route("POST /v1/jobs/{job}/take", Permission.EDIT, status=202, errors=[409, 503, 507])
-    async def take_over(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
+    async def take_over(self, request: Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
         """Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
 
         Asking again changes nothing. Dependent jobs move with their parents.
@@ -123,44 +117,40 @@ class CutoverRoutes(ContextResource, tag="jobs"):
         return await self._request_cutover(request, job, body.by_hand, shadow=False)
 
     @route("POST /v1/jobs/{job}/give-back", Permission.EDIT, status=202, errors=[409, 503, 507])
-    async def give_back(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
+    async def give_back(self, request: Request, job: WritableJob, body: _CutoverBody) -> MoveSchema:
         """Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
 
         202: The request is stored. `GET /v1/moves` shows its progress."""
         return await self._request_cutover(request, job, body.by_hand, shadow=True)
 
     @route("POST /v1/jobs/{job}/switch", Permission.EDIT, errors=[409, 503, 507])
-    async def finish_switch(self, request: web.Request, job: WritableJob, body: _FinishBody) -> MoveSchema:
-        """End a switch by hand, after you have stopped or started the job at its old scheduler.
+    async def finish_switch(self, request: Request, job: WritableJob, body: _FinishBody) -> MoveSchema:
+        """Finish a manual cutover, after you have stopped or started the job at its old scheduler.
 
         200: The job is on the other side."""
         now = self._now()
         if body.at is not None and body.at > now:
-            raise invalid(("at", "is in the future: write when you have switched the old scheduler"))
-        await self._moves.end_manual_cutover(job.name, now if body.at is None else body.at, by=author_of(request))
+            raise invalid("at", "is in the future: write when you have switched the old scheduler")
+        await self._migrations.end_manual_cutover(job.name, now if body.at is None else body.at, by=author_of(request))
         return self._describe(job.name)
 
     @route("DELETE /v1/jobs/{job}/switch", Permission.EDIT, errors=[409, 503, 507])
-    async def cancel_switch(self, request: web.Request, job: WritableJob) -> MoveSchema:
-        """Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
+    async def cancel_switch(self, request: Request, job: WritableJob) -> MoveSchema:
+        """Cancel a manual cutover, or a cutover whose fires don't wait yet. The old scheduler must be as it was.
 
         200: The job stays on its side."""
-        await self._moves.end_manual_cutover(job.name, None, by=author_of(request))
+        await self._migrations.end_manual_cutover(job.name, None, by=author_of(request))
         return self._describe(job.name)
 
-    async def _request_cutover(self, request: web.Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveSchema:
+    async def _request_cutover(self, request: Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveSchema:
         """Request a cutover, or with `shadow` a rollback. A dependent job only follows its ancestors."""
         if not job.parents or get_migration(self._mirror, job.name) is None:
-            await self._moves.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
+            await self._migrations.request_cutover(job.name, shadow=shadow, by=author_of(request), by_hand=by_hand)
             return self._describe(job.name)
-        target_sides = (
-            (MigrationSide.THERE, MigrationSide.ROLLING_BACK)
-            if shadow
-            else (MigrationSide.HERE, MigrationSide.CUTTING_OVER)
-        )
         for root in root_ancestors(self._mirror, job):
-            if side_of(root, get_migration(self._mirror, root.name)) not in target_sides:
-                named = repr(root.name) if root.name in self._context.visibility(request).jobs else "another job"
+            side = side_of(root, get_migration(self._mirror, root.name))
+            if shadow != (side in (MigrationSide.THERE, MigrationSide.ROLLING_BACK)):
+                named = repr(root.name) if root.name in self._visibility_of(request).jobs else "another job"
                 raise HttpError(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
         return self._describe(job.name)
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Permission
@@ -25,10 +25,9 @@ class RefreshRoutes(Resource, tag="jobs"):
     """Has the leader poll the old schedulers, and returns why the comparisons may be stale, or an empty text."""
 
     @route("POST /v1/comparisons/refresh", Permission.VIEW)
-    async def refresh_comparisons(self, request: web.Request) -> RefreshSchema:
+    async def refresh_comparisons(self, request: Request) -> RefreshSchema:
         """Have the leader ask the old schedulers now, instead of within 30 seconds.
 
-        Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one
-        look."""
+        Returns when their results are in the comparisons, or after 15 seconds. Concurrent requests share one poll."""
         # Viewers may do this, because it only brings forward a poll that the leader makes anyway, one at a time.
         return RefreshSchema(await self._refresh())

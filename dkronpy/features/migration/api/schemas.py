@@ -50,11 +50,11 @@ class ComparisonCountsSchema(msgspec.Struct, frozen=True):
     """Earlier there than here."""
     later: int
     once: int
-    """After a switch: run by exactly one side."""
+    """After a cutover: run by exactly one side."""
     twice: int
-    """After a switch: run by both sides."""
+    """After a cutover: run by both sides."""
     missed: int
-    """After a switch: run by neither side."""
+    """After a cutover: run by neither side."""
     results: int
     """Runs whose exit code or output was compared."""
     exit_code: int
@@ -103,10 +103,10 @@ class ComparisonSchema(msgspec.Struct, frozen=True):
     side: MigrationSide
     """Who runs the job. `there`: it is a shadow."""
     follows: list[str]
-    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    """The job's parents. It has the status of the worst of them, and is cut over with them."""
     counterpart: CounterpartSchema | None
     move: MoveSchema | None
-    """Its switches; null without a counterpart."""
+    """The state of its migration; null without a counterpart."""
 
 
 class ComparedMachineSchema(msgspec.Struct, frozen=True):
@@ -147,6 +147,9 @@ class ComparisonDetailsSchema(ComparisonSchema, frozen=True):
 
 
 def describe_comparison(job: Job, migration: Migration | None, assessment: Assessment) -> ComparisonSchema:
+    counterpart = None
+    if migration is not None:
+        counterpart = msgspec.convert(migration.counterpart, CounterpartSchema, from_attributes=True)
     return ComparisonSchema(
         job=job.name,
         status=assessment.status,
@@ -156,12 +159,10 @@ def describe_comparison(job: Job, migration: Migration | None, assessment: Asses
         counts=_describe_counts(assessment.counts),
         agreed_seconds=round(assessment.agreed_for / 1e9, 3),
         since=None if migration is None else format_rfc3339(migration.since),
-        watched_until=time_or_null(max((lane.until for lane in assessment.machines.values() if lane.start), default=0)),
+        watched_until=time_or_null(max((one.until for one in assessment.machines.values() if one.start), default=0)),
         side=side_of(job, migration),
         follows=list(job.parents),
-        counterpart=None
-        if migration is None
-        else msgspec.convert(migration.counterpart, CounterpartSchema, from_attributes=True),
+        counterpart=counterpart,
         move=None if migration is None else describe_migration(job, migration),
     )
 
@@ -174,7 +175,7 @@ def describe_details(
     cutover_time = 0 if migration is None else migration.cut
     return ComparisonDetailsSchema(
         *msgspec.structs.astuple(describe_comparison(job, migration, assessment)),
-        machines=[_describe_machine(node, lane, cutover_time) for node, lane in sorted(assessment.machines.items())],
+        machines=[_describe_machine(node, each, cutover_time) for node, each in sorted(assessment.machines.items())],
         differences=[_describe_mismatch(mismatch) for mismatch in reversed(assessment.mismatches)],
         outputs=None if pair is None else ComparedOutputsSchema(format_rfc3339(pair.fire), pair.there, pair.here),
     )
@@ -186,21 +187,20 @@ def _describe_counts(tally: ComparisonCounts) -> ComparisonCountsSchema:
 
 def _describe_mismatch(mismatch: Mismatch) -> MismatchSchema:
     offset = seconds_or_null(mismatch.offset or None)
-    return MismatchSchema(
-        format_rfc3339(mismatch.at), mismatch.kind, mismatch.cause, mismatch.node, offset, describe_mismatch(mismatch)
-    )
+    message = describe_mismatch(mismatch)
+    return MismatchSchema(format_rfc3339(mismatch.at), mismatch.kind, mismatch.cause, mismatch.node, offset, message)
 
 
-def _describe_machine(node: str, lane: MachineComparison, cutover_time: TimeNs) -> ComparedMachineSchema:
-    least, most = lane.delays or (None, None)
+def _describe_machine(node: str, machine: MachineComparison, cutover_time: TimeNs) -> ComparedMachineSchema:
+    least, most = machine.delays or (None, None)
     return ComparedMachineSchema(
         node=node,
-        counts=_describe_counts(sum_counts([lane], cutover_time)),
-        watched_until=time_or_null(lane.start and lane.until),
-        timezone=lane.timezone,
-        absent=lane.absent,
-        from_file=lane.copied,
-        problem=lane.problem,
+        counts=_describe_counts(sum_counts([machine], cutover_time)),
+        watched_until=time_or_null(machine.start and machine.until),
+        timezone=machine.timezone,
+        absent=machine.absent,
+        from_file=machine.copied,
+        problem=machine.problem,
         least_delay_seconds=seconds_or_null(least),
         most_delay_seconds=seconds_or_null(most),
     )

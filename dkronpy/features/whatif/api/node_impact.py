@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from typing import Annotated, Final
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 
 from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import ExistingNode
-from dkronpy.api.base.query import integer
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.api.cluster.nodes import JobLimit
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member, MemberStatus
@@ -24,8 +23,6 @@ from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
 from dkronpy.features.whatif.forecast.fire_series import Effect
-
-MAX_LISTED_JOBS: Final = 1000
 
 
 class ImpactedJobSchema(msgspec.Struct, frozen=True, gc=False):
@@ -52,12 +49,10 @@ class NodeImpactSchema(msgspec.Struct, frozen=True):
 
 class NodeImpactRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/nodes/{node}/impact", Permission.SIGN_IN)
-    async def node_impact(
-        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED_JOBS)] = 100, member: ExistingNode
-    ) -> NodeImpactSchema:
+    async def node_impact(self, request: Request, limit: JobLimit, member: ExistingNode) -> NodeImpactSchema:
         """The jobs that have no node, or fewer, while this one is drained, down or gone.
 
-        limit: Of each list.
+        limit: The most jobs in each list.
         200: The jobs. They are the same whether the node is in service or not."""
         fleet = self._fleet_without(member)
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
@@ -68,20 +63,17 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
                     lacking[shortage.effect].append((self._context.job_json.next_fire(stored) or NEVER, job.name, job))
 
         def first(effect: Effect) -> tuple[list[ImpactedJobSchema], int]:
-            return [_describe(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(
-                lacking[effect]
-            )
+            jobs = lacking[effect]
+            return [_describe(job, due) for due, _, job in heapq.nsmallest(limit, jobs)], len(jobs)
 
         return NodeImpactSchema(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES))
 
     def _fleet_without(self, absent: Member) -> NodeAvailability:
         """Return the nodes for a forecast in which this node, whatever its real state, goes out of service for good."""
-        name = absent.name
-        node = absent.with_status(MemberStatus.ALIVE)
-        members = [node, *(member for member in self._cluster.members() if member.name != name)]
-        return NodeAvailability(
-            members, self._mirror.drains.keys() - {name}, [NodeAbsence(frozenset({name}), 0, END_OF_SCHEDULES_NS)]
-        )
+        others = (member for member in self._cluster.members() if member.name != absent.name)
+        members = [absent.with_status(MemberStatus.ALIVE), *others]
+        absence = NodeAbsence(frozenset({absent.name}), 0, END_OF_SCHEDULES_NS)
+        return NodeAvailability(members, self._mirror.drains.keys() - {absent.name}, [absence])
 
 
 def _describe(job: Job, due: TimeNs) -> ImpactedJobSchema:

@@ -9,10 +9,9 @@ from operator import attrgetter
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
-from aiohttp import web
+from aiohttp.web import Request
 from msgspec.structs import replace
 
-from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.parameters import Deferred, InBody
 from dkronpy.api.base.query import Alias, QueryText, QueryTexts, QueryTime, choice, integer, with_default
 from dkronpy.api.base.responses import JsonResponse, invalid, no_job, respond
@@ -30,7 +29,7 @@ from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Name, Time
+from dkronpy.core.values.fields import Name, SpecError, Time
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs
 from dkronpy.features.whatif.api.timeline_schemas import (
@@ -107,22 +106,21 @@ _ReschedulingBody = Annotated[_Rescheduling, InBody(required=True, strict=True)]
 _COMMON_PARAMETERS: Final = ("from", "to", "search", "job", "node", "group")
 
 
+@dataclasses.dataclass(eq=False, repr=False)
 class TimelineRoutes(ContextResource, tag="schedules"):
-    def __init__(self, context: ApiContext) -> None:
-        super().__init__(context)
-        self._row_turns, self._overlap_turns = TimeSlicer(), TimeSlicer()
+    _row_slicer: TimeSlicer = dataclasses.field(default_factory=TimeSlicer)
+    _overlap_slicer: TimeSlicer = dataclasses.field(default_factory=TimeSlicer)
 
     @route("GET /v1/timeline", Permission.VIEW, documented=(*_COMMON_PARAMETERS, "by", "cells", "offset", "limit"))
     async def timeline(
-        self, request: web.Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
+        self, request: Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
     ) -> JsonResponse[TimelinePageSchema]:
         """Past runs and fires to come as bars, in rows by job, node or concurrency group.
 
         Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
-        Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one
-        row."""
+        Nodes are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row."""
         snapshot = self._take_snapshot(request)
-        run_sliced = self._row_turns.run
+        run_sliced = self._row_slicer.run
         axis = _resolve_axis(period, snapshot.now)
         query = read_page()
         filters = query.filters
@@ -143,28 +141,26 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             runs, known_from = await self._read_runs(snapshot, track, among, axis, most)
             budget -= min(len(runs), most)
             rows.append(await run_sliced(_build_row(snapshot, track, axis, runs, known_from, forecast)))
-        shape = TimelinePageSchema(
-            kind, format_rfc3339(axis.start), format_rfc3339(axis.end), format_rfc3339(snapshot.now), len(names), rows
-        )
-        response = respond(request, shape)
+        start, end, now = map(format_rfc3339, (axis.start, axis.end, snapshot.now))
+        response = respond(request, TimelinePageSchema(kind, start, end, now, len(names), rows))
         response.enable_compression()
         return response
 
     @route("GET /v1/timeline/overlaps", Permission.VIEW, documented=_COMMON_PARAMETERS)
     async def coming_overlaps(
-        self, request: web.Request, period: _AxisQuery, kind: Deferred[_RowKind], filters: Deferred[_RowFilters]
+        self, request: Request, period: _AxisQuery, kind: Deferred[_RowKind], filters: Deferred[_RowFilters]
     ) -> ComingOverlapsSchema:
         """Where jobs will overlap if they take their usual time.
 
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
         snapshot = self._take_snapshot(request)
         axis = _resolve_axis(period, snapshot.now)
-        jobs = await self._overlap_turns.run(self._select_jobs(request, snapshot, kind(), filters()))
+        jobs = await self._overlap_slicer.run(self._select_jobs(request, snapshot, kind(), filters()))
         return await self._find_overlaps(snapshot, jobs, axis)
 
     @route("POST /v1/timeline/preview", Permission.VIEW, errors=[404])
     async def preview_timeline(
-        self, request: web.Request, body: _ReschedulingBody, period: _AxisQuery
+        self, request: Request, body: _ReschedulingBody, period: _AxisQuery
     ) -> TimelinePreviewSchema:
         """Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
 
@@ -177,33 +173,29 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         job = _apply_rescheduling(old, body)
         after = dataclasses.replace(before, jobs={**before.jobs, job.name: job})
         track = Track(TrackKind.JOB, job.name, jobs={job.name: True})
-        forecast = await self._row_turns.run(after.forecast([track], axis.start, axis.end, axis.cell))
+        forecast = await self._row_slicer.run(after.forecast([track], axis.start, axis.end, axis.cell))
         current = old.to_document()
         proposed = job.to_document()
-        shape = TimelinePreviewSchema(
-            changes={
-                field: proposed[field] for field in ("schedule", "schedules") if proposed[field] != current[field]
-            },
+        return TimelinePreviewSchema(
+            changes={key: proposed[key] for key in ("schedule", "schedules") if proposed[key] != current[key]},
             description=describe_schedule(job),
-            bars=await self._row_turns.run(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
+            bars=await self._row_slicer.run(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
             before=await self._find_overlaps(before, track.jobs, axis),
             after=await self._find_overlaps(after, track.jobs, axis),
         )
-        return shape
 
-    def _take_snapshot(self, request: web.Request) -> TimelineBuilder:
-        mirror = self._mirror
+    def _take_snapshot(self, request: Request) -> TimelineBuilder:
         return TimelineBuilder(
-            jobs={name: stored.value for name, stored in self._context.visibility(request).jobs.items()},
-            state=lambda name: state_of(mirror, name),
+            jobs={name: stored.value for name, stored in self._visibility_of(request).jobs.items()},
+            state=lambda name: state_of(self._mirror, name),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
-            group_slots={name: stored.value.max for name, stored in mirror.concurrency_groups.items()},
+            group_slots={name: stored.value.max for name, stored in self._mirror.concurrency_groups.items()},
             now=self._now(),
         )
 
     def _select_jobs(
-        self, request: web.Request, snapshot: TimelineBuilder, kind: TrackKind, filters: _RowFilters
+        self, request: Request, snapshot: TimelineBuilder, kind: TrackKind, filters: _RowFilters
     ) -> IncrementalWork[dict[str, Job]]:
         """Return the jobs that the query asks for, by name. On a node's own row, past runs of any job count."""
         names = set(filters.job) - {""}
@@ -235,7 +227,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             query = replace(query, job=track.name)
         elif len(jobs) < len(self._mirror.jobs) or node is None:
             query = replace(query, jobs=frozenset(jobs))
-        newest, complete = await self._context.executions.newest(query, most)
+        newest, complete = await self._executions.newest(query, most)
         cut = None if complete or newest[-1].group < axis.start else newest[-1].group
         return [*{run.key: run for run in (*runs, *newest)}.values()], cut
 
@@ -245,7 +237,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         start = max(axis.start, snapshot.now)
         end = min(max(axis.end, start + MIN_OVERLAP_SEARCH_NS), END_OF_SCHEDULES_NS)
         search = find_future_overlaps(snapshot, [*self._mirror.in_flight()], names, start, end)
-        return describe_overlaps(snapshot, start, end, *await self._overlap_turns.run(search))
+        return describe_overlaps(snapshot, start, end, *await self._overlap_slicer.run(search))
 
 
 # ---- Requests.
@@ -256,27 +248,27 @@ def _resolve_axis(period: _AxisQuery, now: TimeNs) -> TimeAxis:
     start = period.start or now - DAY // 4
     end = period.end or min(start + DAY, END_OF_SCHEDULES_NS)
     if not MINUTE <= end - start <= MAX_DAYS * DAY:
-        raise invalid(("to", f"must be from a minute to {MAX_DAYS} days after {format_rfc3339(start)}"))
+        raise invalid("to", f"must be from a minute to {MAX_DAYS} days after {format_rfc3339(start)}")
     return TimeAxis(start, end, (end - start) // period.cells())
 
 
 def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
-    """Return the job with the requested schedule. Raises HttpError 400."""
+    """Return the job with the requested schedule. Raises HttpError 400 and SpecError."""
     if job.dependency is not None:
-        raise invalid(("job", "runs after other jobs: move one of these"))
+        raise invalid("job", "runs after other jobs: move one of these")
     if change.schedule:
         if change.fire is not None or change.to is not None:
-            raise invalid(("schedule", "can't be combined with fire and to: send one or the other"))
+            raise invalid("schedule", "can't be combined with fire and to: send one or the other")
         job = replace(job, schedule=change.schedule)
         if errors := validate_timing(job)[1]:
-            raise invalid(*errors)
+            raise SpecError(errors)
         return job
     if change.fire is None or change.to is None:
-        raise invalid(("fire" if change.fire is None else "to", "is missing: send fire and to, or a schedule"))
+        raise invalid("fire" if change.fire is None else "to", "is missing: send fire and to, or a schedule")
     try:
         return job if change.fire == change.to else reschedule(job, change.fire, change.to)
     except ScheduleError as error:
-        raise invalid(("fire" if error.field == "fire" else "to", str(error))) from None
+        raise invalid("fire" if error.field == "fire" else "to", str(error)) from None
 
 
 # ---- Rows.
@@ -290,31 +282,31 @@ def _build_row(
     known_from: TimeNs | None,
     forecast: FireForecast,
 ) -> IncrementalWork[TimelineRowSchema]:
-    stretches = (yield from snapshot.past_intervals(track, runs)) + (yield from forecast.intervals_on(track))
-    stretches = [each for each in stretches if each.end >= axis.start and each.start < axis.end]
-    stretches.sort(key=attrgetter("start"))
-    overlaps = yield from find_overlap_periods(track, stretches, snapshot.jobs)
+    intervals = (yield from snapshot.past_intervals(track, runs)) + (yield from forecast.intervals_on(track))
+    intervals = [each for each in intervals if each.end >= axis.start and each.start < axis.end]
+    intervals.sort(key=attrgetter("start"))
+    overlaps = yield from find_overlap_periods(track, intervals, snapshot.jobs)
     job = snapshot.jobs[track.name] if track.kind is TrackKind.JOB else None
     return TimelineRowSchema(
         name=track.name,
         note="" if job is None else _describe_schedule(job),
         usual_seconds=None if job is None else seconds_or_null(snapshot.expected_duration(job.name) or None),
         places=track.slots,
-        bars=(yield from _build_bars(snapshot, stretches, axis)),
-        overlaps=describe_periods(merge_periods(((crowd.cause.start, crowd.end) for crowd in overlaps), axis.cell)),
+        bars=(yield from _build_bars(snapshot, intervals, axis)),
+        overlaps=describe_periods(merge_periods(((one.cause.start, one.end) for one in overlaps), axis.cell)),
         known_from=time_or_null(known_from),
         known_until=time_or_null(forecast.known_until(track)),
     )
 
 
 def _build_bars(
-    snapshot: TimelineBuilder, stretches: Iterable[RunInterval], axis: TimeAxis
+    snapshot: TimelineBuilder, intervals: Iterable[RunInterval], axis: TimeAxis
 ) -> IncrementalWork[list[TimelineBarSchema]]:
-    shapes: list[TimelineBarSchema] = []
-    for bar in (yield from lay_out_bars(stretches, axis.cell)):
-        shapes.append(describe_bar(bar, snapshot))
+    bars: list[TimelineBarSchema] = []
+    for bar in (yield from lay_out_bars(intervals, axis.cell)):
+        bars.append(describe_bar(bar, snapshot))
         yield
-    return shapes
+    return bars
 
 
 def _describe_schedule(job: Job) -> str:

@@ -133,10 +133,10 @@ class TimelinePreviewSchema(msgspec.Struct, frozen=True):
     after: ComingOverlapsSchema
 
 
-def describe_bar(bar: Bar, outlook: TimelineBuilder) -> TimelineBarSchema:
+def describe_bar(bar: Bar, snapshot: TimelineBuilder) -> TimelineBarSchema:
     first = bar.first
     run = first.run if bar.count == first.count else None
-    usual = seconds_or_null(outlook.expected_duration(bar.job)) if bar.job else None
+    usual = seconds_or_null(snapshot.expected_duration(bar.job)) if bar.job else None
     return TimelineBarSchema(
         start=format_rfc3339(first.start),
         to=format_rfc3339(bar.end),
@@ -155,24 +155,23 @@ def describe_periods(periods: Iterable[tuple[TimeNs, TimeNs]]) -> list[TimelineP
 
 
 def describe_overlaps(
-    outlook: TimelineBuilder, start: TimeNs, end: TimeNs, overlaps: Sequence[Overlap], known_until: TimeNs | None
+    snapshot: TimelineBuilder, start: TimeNs, end: TimeNs, overlaps: Sequence[Overlap], known_until: TimeNs | None
 ) -> ComingOverlapsSchema:
-    shapes = [
+    items = [
         ComingOverlapSchema(
             kind=tracks[0].kind,
             where=[track.name for track in tracks[:MAX_NAMES]],
             places=tracks[0].slots,
             jobs=sorted(jobs)[:MAX_NAMES],
             jobs_total=len(jobs),
-            times=describe_periods((crowd.cause.start, crowd.end) for crowd in times[:MAX_TIMES]),
+            times=describe_periods((overlap.cause.start, overlap.end) for overlap in times[:MAX_TIMES]),
             times_total=len(times),
             job=times[0].cause.job,
-            concurrency=outlook.jobs[times[0].cause.job].concurrency,
+            concurrency=snapshot.jobs[times[0].cause.job].concurrency,
             free_at=format_rfc3339(times[0].slot_free_at),
         )
         for tracks, jobs, times in overlaps[:MAX_OVERLAPS]
     ]
     on_nodes = sum(each.tracks[0].kind is TrackKind.NODE for each in overlaps)
-    return ComingOverlapsSchema(
-        format_rfc3339(start), format_rfc3339(end), time_or_null(known_until), len(overlaps), on_nodes, shapes
-    )
+    period = format_rfc3339(start), format_rfc3339(end)
+    return ComingOverlapsSchema(*period, time_or_null(known_until), len(overlaps), on_nodes, items)

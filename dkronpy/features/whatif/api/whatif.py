@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from typing import Annotated, Any, Final, cast
 
-from aiohttp import web
+import msgspec
+from aiohttp.web import Request
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.context import ApiContext
@@ -15,6 +17,7 @@ from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.requests import as_object
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import Timestamp, one_of
 from dkronpy.api.base.time_slicer import TimeSlicer
 from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json, validate_jobs
 from dkronpy.api.jobs.validation import MAX_ERRORS
@@ -23,16 +26,18 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.planner.placement.targeting import expected_members
 from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.zones import add_time_offsets, get_zone
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, SECOND, TimeNs
-from dkronpy.features.whatif.api.whatif_schemas import BusiestSchema, WhatIfSchema, describe_busiest, describe_whatif
 from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
-from dkronpy.features.whatif.forecast.comparison import Scenario, ScenarioComparison
-from dkronpy.features.whatif.forecast.fire_series import Effect
+from dkronpy.features.whatif.forecast.comparison import BusyMinute, ChangedRuns, Scenario, ScenarioComparison
+from dkronpy.features.whatif.forecast.fire_series import Effect, EffectExample
 from dkronpy.features.whatif.model import WhatIfRequest
+from dkronpy.util.work import IncrementalWork
 
 DEFAULT_DAYS: Final = 31
 MAX_DAYS: Final = 366
@@ -45,13 +50,123 @@ _SCHEMAS: Final = BULK_SCHEMAS | {"away.nodes": {"minItems": 1}}
 _WhatIfBody = Annotated[object, InBody(WhatIfRequest, read_bulk_json, required=True, strict=True, adjust=_SCHEMAS)]
 
 
+class WhatIfExampleSchema(msgspec.Struct, frozen=True, gc=False):
+    """Runs that a change concerns. Times are on the clock of the job's zone."""
+
+    effect: Effect
+    time: Timestamp
+    """When the first of them is due. If some of a minute's fires come or go, it is the first fire of that minute."""
+    runs: int
+    to: Timestamp | UnsetType
+    """`moved`: the new time. `waiting`: when a node is back."""
+
+
+class WhatIfShiftSchema(msgspec.Struct, frozen=True, gc=False):
+    """By how many seconds runs move. Negative is earlier."""
+
+    least: float
+    most: float
+
+
+class WhatIfJobSchema(msgspec.Struct, frozen=True):
+    """What happens to the scheduled runs of a job."""
+
+    name: str
+    before: int
+    """How many runs are due in the period."""
+    after: int
+    """How many would be, including those that get no node."""
+    effects: dict[Effect, int]
+    """The number of runs that each effect concerns."""
+    shift: WhatIfShiftSchema | UnsetType
+    examples: list[WhatIfExampleSchema]
+    """The first three of each effect, in the order of time."""
+
+
+class WhatIfDependentSchema(msgspec.Struct, frozen=True):
+    """A job that would run differently after its parents. Its runs are not counted: they depend on their results."""
+
+    name: str
+    parents: Sequence[str]
+    """The parents whose runs change."""
+    changed: bool
+    """Whether the job's own conditions change: it is new, deleted or disabled, or has other parents or calendars."""
+    nodes: Annotated[str, one_of(Effect.ELSEWHERE, Effect.FEWER_NODES, Effect.NO_NODE)] | None
+    """The worst that a lack of nodes does to a run, if one is due then."""
+
+
+class BusyMinuteSchema(msgspec.Struct, frozen=True, gc=False):
+    """The start of a minute, and how many runs of all jobs are due in it."""
+
+    time: Timestamp
+    before: int
+    after: int
+
+
+class BusiestSchema(msgspec.Struct, frozen=True):
+    """The minutes with most runs, before and after the change. Of equal ones, the earliest come first."""
+
+    to: Timestamp
+    """Up to when minutes were counted. With very many different schedules, this is before the end of the period."""
+    before: list[BusyMinuteSchema]
+    after: list[BusyMinuteSchema]
+
+
+class WhatIfSchema(msgspec.Struct, frozen=True, rename={"start": "from"}):
+    """What a change would do to the runs from `from` until just before `to`."""
+
+    start: Timestamp
+    to: Timestamp
+    complete: bool
+    """False if the whole period was too much work, so that `to` is earlier than was asked. Ask again from there."""
+    effects: dict[Effect, int]
+    """The sums of all jobs."""
+    jobs: list[WhatIfJobSchema]
+    """The jobs whose scheduled runs change, by name."""
+    dependents: list[WhatIfDependentSchema]
+    busiest: BusiestSchema | UnsetType
+    """Missing if no run comes, goes or moves."""
+
+
+def describe_busiest(end: TimeNs, before: Sequence[BusyMinute], after: Sequence[BusyMinute]) -> BusiestSchema:
+    def describe(minutes: Sequence[BusyMinute]) -> list[BusyMinuteSchema]:
+        return [BusyMinuteSchema(format_rfc3339(minute.time), minute.before, minute.after) for minute in minutes]
+
+    return BusiestSchema(format_rfc3339(end), describe(before), describe(after))
+
+
+def _describe_jobs(
+    before: Scenario, after: Scenario, jobs: list[ChangedRuns]
+) -> IncrementalWork[list[WhatIfJobSchema]]:
+    items: list[WhatIfJobSchema] = []
+    for name, runs_before, runs_after, effects in jobs:
+        old, new = (readable_schedule(job) if (job := each.jobs.get(name)) else None for each in (before, after))
+        sample = sorted(example for examples in effects.examples.values() for example in examples)
+        shift = UNSET if effects.shifts is None else WhatIfShiftSchema(*(ns / SECOND for ns in effects.shifts))
+        examples = [_describe_example(example, old, new) for example in sample]
+        counts = {effect: effects.counts.get(effect, 0) for effect in Effect}
+        items.append(WhatIfJobSchema(name, runs_before, runs_after, counts, shift, examples))
+        yield
+    return items
+
+
+def _describe_example(example: EffectExample, old: Schedule | None, new: Schedule | None) -> WhatIfExampleSchema:
+    time = _format_local(old if example.effect in (Effect.REMOVED, Effect.MOVED) else new, example.time)
+    to = UNSET if example.to is None else _format_local(new, example.to)
+    return WhatIfExampleSchema(example.effect, time, example.runs, to)
+
+
+def _format_local(schedule: Schedule | None, time: TimeNs) -> str:
+    return format_rfc3339(time) if schedule is None else schedule.zone.at(time).isoformat()
+
+
 class WhatIfRoutes(ContextResource, tag="jobs"):
     def __init__(self, context: ApiContext) -> None:
         super().__init__(context)
-        self._turns = TimeSlicer()
+        self._slicer = TimeSlicer()
 
     @route("POST /v1/whatif", Permission.VIEW)
-    async def what_if(self, request: web.Request, body: _WhatIfBody) -> WhatIfSchema:
+    async def what_if(self, request: Request, body: _WhatIfBody) -> WhatIfSchema:
         """Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
 
         All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
@@ -69,22 +184,30 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         fleet = NodeAvailability(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
         before, after = await self._build_scenarios(request, spec)
         forecast = ScenarioComparison(before, after, fleet, start, end)
-        jobs = await self._turns.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
-        dependents = await self._turns.run(forecast.find_affected_dependents(jobs))
+        jobs = await self._slicer.run(forecast.compare_jobs(_make_time_limit(request, CHANGED_JOBS_SECONDS)))
+        dependents = await self._slicer.run(forecast.find_affected_dependents(jobs))
         busiest: BusiestSchema | None = None
         if spec.busiest and any(not _TIMING_EFFECTS.isdisjoint(job.effects.counts) for job in jobs):
             counting = forecast.find_busiest_minutes(spec.busiest, _make_time_limit(request, OTHER_JOBS_SECONDS))
-            busiest = describe_busiest(*await self._turns.run(counting))
-        shaping = describe_whatif(before, after, (start, forecast.end, end), jobs, dependents, busiest)
-        return await self._turns.run(shaping)
+            busiest = describe_busiest(*await self._slicer.run(counting))
+        rows = await self._slicer.run(_describe_jobs(before, after, jobs))
+        return WhatIfSchema(
+            start=format_rfc3339(start),
+            to=format_rfc3339(forecast.end),
+            complete=forecast.end == end,
+            effects={effect: sum(row.effects[effect] for row in rows) for effect in Effect},
+            jobs=rows,
+            dependents=[WhatIfDependentSchema(*each) for each in dependents],
+            busiest=busiest or UNSET,
+        )
 
-    def _relevant_members(self, request: web.Request) -> Sequence[Member]:
+    def _relevant_members(self, request: Request) -> Sequence[Member]:
         """Return the nodes that the caller may see, and the hidden nodes on which the caller's stored jobs run."""
         members = self._cluster.members()
         seen = self._context.scope(request).members
         if len(seen) == len(members):
             return members
-        jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
+        jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
         choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) for job in jobs}
         used = [
             member
@@ -95,11 +218,10 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         names = {member.name for member in (*seen, *used)}
         return [member for member in members if member.name in names]
 
-    async def _build_scenarios(self, request: web.Request, spec: WhatIfRequest) -> tuple[Scenario, Scenario]:
-        """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises
-        SpecError."""
+    async def _build_scenarios(self, request: Request, spec: WhatIfRequest) -> tuple[Scenario, Scenario]:
+        """Return the visible jobs and the calendars, as they are and as they would be. Raises SpecError."""
         context = self._context
-        visibility = self._context.visibility(request)
+        visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
         checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
         before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)
@@ -121,7 +243,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
 
 
-def _make_time_limit(request: web.Request, seconds: float) -> Callable[[], bool]:
+def _make_time_limit(request: Request, seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether to go on: for this long, and only while the client waits."""
     until = time.monotonic() + seconds
     return lambda: time.monotonic() < until and request.transport is not None
@@ -152,8 +274,7 @@ def _with_times(data: Any, path: str) -> Any:
 
 
 def _resolve_period(spec: WhatIfRequest, now: TimeNs) -> tuple[TimeNs, TimeNs]:
-    """Return the period. It begins no earlier than the next second, and by default includes the absences. Raises
-    SpecError."""
+    """Return the period, from the next second at the earliest. By default it covers the absences. Raises SpecError."""
     start = max(spec.start or 0, now - now % SECOND + SECOND)
     latest = min(start + MAX_DAYS * DAY, END_OF_SCHEDULES_NS)
     end = spec.end
@@ -170,7 +291,7 @@ def _resolve_absences(spec: WhatIfRequest, members: Sequence[Member], start: Tim
     """Return when which nodes are away. Raises SpecError."""
     known = {member.name for member in members}
     absences = [
-        NodeAbsence(frozenset(each.nodes), each.start or start, each.end or END_OF_SCHEDULES_NS) for each in spec.away
+        NodeAbsence(frozenset(one.nodes), one.start or start, one.end or END_OF_SCHEDULES_NS) for one in spec.away
     ]
     errors: list[tuple[str, str]] = []
     for index, (nodes, since, until) in enumerate(absences):
@@ -179,16 +300,15 @@ def _resolve_absences(spec: WhatIfRequest, members: Sequence[Member], start: Tim
         if until <= max(since, start):
             errors.append((f"away.{index}.to", f"must be after {format_rfc3339(max(since, start))}"))
         elif since >= end:
-            errors.append(
-                (f"away.{index}.from", f"is after the period, which ends at {format_rfc3339(end)}: set a later to")
-            )
+            message = f"is after the period, which ends at {format_rfc3339(end)}: set a later to"
+            errors.append((f"away.{index}.from", message))
     if errors:
         raise SpecError(errors)
     return absences
 
 
 def _deletion_errors(
-    kind: str, names: Sequence[str], existing: Mapping[str, object], written: Mapping[str, object]
+    kind: str, names: Sequence[str], existing: Container[str], written: Container[str]
 ) -> Iterator[tuple[str, str]]:
     for index, name in enumerate(names):
         if name not in existing:

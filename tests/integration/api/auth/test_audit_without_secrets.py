@@ -64,7 +64,7 @@ async def test_secrets_are_in_no_act(tmp_path: Path) -> None:
             secrets |= {ADMIN, (await signed_in.token("ci", "viewer")).token}
             await recorded(node, lambda: len(node.mirror.audit_events) == len(archived))
         acts = [held.value for held in node.mirror.audit_events.values()]
-        assert {(act.kind, act.allowed) for act in acts} >= {("channel", True), ("ping", True), ("ping", False)}
+        assert {(act.kind, act.was_allowed) for act in acts} >= {("channel", True), ("ping", True), ("ping", False)}
     assert len(secrets) == 6
     text = msgspec.json.encode([*acts, *archived]).decode()
     assert [secret for secret in secrets if secret in text] == []

@@ -72,7 +72,7 @@ async def test_a_changed_link_does_not_work(node: ApiNode, signed_in: SignedIn, 
     ):
         assert "does not work" in await page(signed_in.api, wrong, 404, {"name": "x"})
     assert takers(node) == []
-    await recorded(node, lambda: any(not act.value.allowed for act in node.mirror.audit_events.values()))
+    await recorded(node, lambda: any(not act.value.was_allowed for act in node.mirror.audit_events.values()))
     assert signed[:-1] not in repr(node.mirror.audit_events)
 
 

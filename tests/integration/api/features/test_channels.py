@@ -29,7 +29,7 @@ async def put(api: TestClient, name: str, status: int = 200, query: str = "", /,
 
 
 def opened(node: ApiNode, name: str) -> Any:
-    return node.channels.decrypt_channel(name).document()
+    return node.channels.decrypt_channel(name).to_document()
 
 
 async def test_create_change_and_delete_a_channel(node: ApiNode, api: TestClient) -> None:

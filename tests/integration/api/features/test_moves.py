@@ -125,7 +125,7 @@ async def test_a_refused_switch_leaves_the_job_where_it_is(stage: Stage, errand,
     await stage.post("a/take")
     assert (await stage.until(side="there"))["failure"] == failure
     assert False not in await stage.sides()
-    assert not stage.node.mirror.jobs["a"].value.is_waiting
+    assert not stage.node.mirror.jobs["a"].value.awaits_cutover
 
 
 async def test_a_job_is_not_taken_if_nobody_would_run_it(stage: Stage) -> None:

@@ -189,7 +189,7 @@ async def test_refusals_are_recorded(signed_in: SignedIn) -> None:
 
 
 def _refusals(node: ApiNode) -> int:
-    return sum(not held.value.allowed for held in node.mirror.audit_events.values())
+    return sum(not held.value.was_allowed for held in node.mirror.audit_events.values())
 
 
 async def test_jobs_that_apply_refuses_are_recorded(signed_in: SignedIn) -> None:
@@ -203,7 +203,9 @@ async def test_jobs_that_apply_refuses_are_recorded(signed_in: SignedIn) -> None
             assert [row["action"] for row in await response.json()] == ["refused", "created"]
 
     def refused() -> set[tuple[str, str]]:
-        return {(act.value.by, act.value.name) for act in node.mirror.audit_events.values() if not act.value.allowed}
+        return {
+            (act.value.by, act.value.name) for act in node.mirror.audit_events.values() if not act.value.was_allowed
+        }
 
     await recorded(node, lambda: ("shop", "written") in refused())
     assert refused() == {("shop", "checked"), ("shop", "written")}
