@@ -156,7 +156,7 @@ paths:
       operationId: askTakeLink
       x-needs: nothing
       tags: [notifications]
-      summary: The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no token.
+      summary: The page behind a message's link, whose button acknowledges the failure. Changes nothing, needs no token.
       security:
       - {}
       parameters:
@@ -194,7 +194,7 @@ paths:
       operationId: useTakeLink
       x-needs: nothing
       tags: [notifications]
-      summary: Take the failure for 4 hours. Needs no token.
+      summary: Acknowledge the failure for 4 hours. Needs no token.
       security:
       - {}
       parameters:
@@ -213,7 +213,7 @@ paths:
             schema:
               type: object
               properties:
-                name: {type: string, description: Who takes it. The first 60 characters count.}
+                name: {type: string, description: Who acknowledges it. The first 60 characters count.}
       responses:
         '200':
           description: A page that confirms it.
@@ -302,8 +302,8 @@ paths:
       x-needs: view
       tags: [cluster]
       summary: Who did or tried what, when and from where, newest first.
-      description: '`retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included. Callers
-        whose roles cover only some jobs get the acts on these.'
+      description: '`retention-activity` says how long events are kept. Runs that the schedule or a parent starts are left out. Callers
+        whose roles cover only some jobs get the events about these jobs.'
       parameters:
       - name: limit
         in: query
@@ -323,7 +323,7 @@ paths:
         in: query
         schema: {type: string, pattern: '^[0-9]{20}-[0-9a-f]{6}$'}
       - name: by
-        description: Only by this person or node.
+        description: Only by this user or node.
         in: query
         schema: {type: string}
       - name: action
@@ -727,7 +727,7 @@ paths:
         schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
       responses:
         '200':
-          description: The message was sent. The answer is the channel.
+          description: The message was sent. The response is the channel.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Channel'}
@@ -746,7 +746,7 @@ paths:
       operationId: comparisons
       x-needs: view
       tags: [jobs]
-      summary: How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come first.
+      summary: How the shadows and the other jobs with a counterpart compare with their old schedulers, the worst first.
       parameters:
       - name: agreed_for
         description: For how long the sides must agree for a job to be green.
@@ -831,7 +831,7 @@ paths:
       x-needs: view
       tags: [jobs]
       summary: Have the leader ask the old schedulers now, instead of within 30 seconds.
-      description: Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one look.
+      description: Returns when their results are in the comparisons, or after 15 seconds. Concurrent requests share one poll.
       responses:
         '200':
           description: OK.
@@ -861,13 +861,13 @@ paths:
                 text: {type: string, maxLength: 100000, example: 30 2 * * * /opt/backup.sh, description: 'Up to 1,000 lines of up to 4,000
                     characters.'}
                 system: {type: boolean, nullable: true, description: 'Whether the lines name users, as in /etc/crontab. By default the
-                    text decides; if it is unclear, the answer is 400.'}
+                    text decides; if it is unclear, the status is 400.'}
                 cron:
                   type: string
                   enum: [vixie, busybox, null]
                   nullable: true
                   description: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't,
-                    it is `vixie`, and the answer may have a `cron_question`.
+                    it is `vixie`, and the response may have a `cron_question`.
                 user: {type: string, maxLength: 1000, nullable: true, description: 'Who runs the commands if the lines name no users.
                     By default, the agent''s user.'}
                 timezone: {type: string, maxLength: 1000, nullable: true, description: 'The time zone of lines without `CRON_TZ`. By default,
@@ -1211,7 +1211,7 @@ paths:
         in: query
         schema: {type: string}
       - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
         in: query
         schema: {type: string}
       - name: status
@@ -1299,7 +1299,7 @@ paths:
       operationId: getGraph
       x-needs: view
       tags: [jobs]
-      summary: All jobs that have parents or dependents, and which parents have already met their condition. Sorted by name.
+      summary: All jobs that have parents or dependents, by name, and which parents have already met their condition.
       responses:
         '200':
           description: OK.
@@ -1362,7 +1362,7 @@ paths:
       operationId: group
       x-needs: sign-in
       tags: [groups]
-      summary: A concurrency group, the runs that hold its places, and those that wait.
+      summary: A concurrency group, the runs that hold its slots, and the runs that wait.
       parameters:
       - name: group
         in: path
@@ -1383,7 +1383,7 @@ paths:
       operationId: defineGroup
       x-needs: edit-all
       tags: [groups]
-      summary: Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the places that
+      summary: Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the slots that
         they hold.
       parameters:
       - name: group
@@ -1461,7 +1461,7 @@ paths:
         in: query
         schema: {type: string}
       - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
         in: query
         schema: {type: string}
       - name: status
@@ -1908,7 +1908,7 @@ paths:
                   description: Added to the run's environment; at most 64,000 bytes.
       responses:
         '200':
-          description: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a leader.
+          description: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader.
           headers:
             Location:
               schema: {type: string}
@@ -2033,7 +2033,7 @@ paths:
       operationId: unacknowledge
       x-needs: run
       tags: [notifications]
-      summary: Give a job's failure back to everybody. Returns the silence as it was.
+      summary: Withdraw the acknowledgement of a job's failure. Returns the silence as it was.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2058,7 +2058,7 @@ paths:
       operationId: acknowledge
       x-needs: run
       tags: [notifications]
-      summary: Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
+      summary: Acknowledge the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2079,8 +2079,10 @@ paths:
             schema:
               type: object
               properties:
-                for: {type: string, nullable: true, default: 4h, description: When it returns to all if it is still broken.}
-                reason: {type: string, maxLength: 1000, nullable: true, description: 'A note. By default, that of whoever has it now stays.'}
+                for: {type: string, nullable: true, default: 4h, description: After how long notifications resume if the job is still
+                    broken.}
+                reason: {type: string, maxLength: 1000, nullable: true, description: 'A note. By default, the note of the current acknowledgement
+                    stays.'}
                 name: {type: string, maxLength: 60, nullable: true, description: 'The caller''s name, to show instead of `api`. A server
                     that demands a sign-in ignores it.'}
                 to: {type: string, maxLength: 60, nullable: true, description: 'The name of the colleague who gets it. By default, the
@@ -2088,7 +2090,7 @@ paths:
               additionalProperties: false
       responses:
         '201':
-          description: The silence that says who has taken it.
+          description: The silence that says who has acknowledged the failure.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Silence'}
@@ -2156,7 +2158,7 @@ paths:
       operationId: askBackfill
       x-needs: run
       tags: [jobs]
-      summary: Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at once.
+      summary: Start a backfill, which runs past fires of the job's schedule, even if it is disabled. Returns at once.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2298,7 +2300,7 @@ paths:
       operationId: setCounterpart
       x-needs: admin
       tags: [jobs]
-      summary: Say where the job's old scheduler has it. The cluster then watches it there, and can switch it.
+      summary: Say where the job's old scheduler has it. The cluster then watches it there, and can cut it over.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2508,7 +2510,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1}
       - name: count
-        description: 'Also count the executions in the job''s counters and figures, each once. Send them in the order in which they ended:
+        description: 'Also add each execution once to the job''s counters and statistics. Send them in the order in which they ended:
           one that ended before the last counted one is stored, but not counted.'
         in: query
         allowEmptyValue: true
@@ -2668,7 +2670,7 @@ paths:
       operationId: explain
       x-needs: view
       tags: [schedules]
-      summary: Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was told.
+      summary: Why the job ran, did not run, ran late or will run in the second of the given time, and who was notified.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2975,7 +2977,7 @@ paths:
       operationId: pingUrl
       x-needs: edit
       tags: [executions]
-      summary: The URL at which the runs of a job that runs elsewhere can be reported without a token.
+      summary: The URL at which the runs of an external job can be reported without a token.
       description: The first request creates it. Needs a token with the scope `write`.
       parameters:
       - name: job
@@ -3050,7 +3052,7 @@ paths:
       operationId: putRecord
       x-needs: run
       tags: [executions]
-      summary: Report a run of a job that runs elsewhere.
+      summary: Report a run of an external job.
       description: The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may come
         late, repeatedly and in any order, to any server, also while there is no leader.
       parameters:
@@ -3121,7 +3123,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9-]+$'}
       - name: offset
-        description: The place of the body's first byte in the output.
+        description: The position of the body's first byte in the output.
         in: query
         schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}
       requestBody:
@@ -3188,7 +3190,7 @@ paths:
                   description: Added to the run's environment; at most 64,000 bytes.
       responses:
         '200':
-          description: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a leader.
+          description: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader.
           headers:
             Location:
               schema: {type: string}
@@ -3219,7 +3221,7 @@ paths:
       x-needs: view
       tags: [executions]
       summary: How far a run has come, and its executions. Every run is found from the moment it is triggered.
-      description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used again.
+      description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -3258,7 +3260,7 @@ paths:
       operationId: cancelSwitch
       x-needs: edit
       tags: [jobs]
-      summary: Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
+      summary: Cancel a manual cutover, or a cutover whose fires don't wait yet. The old scheduler must be as it was.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -3283,7 +3285,7 @@ paths:
       operationId: finishSwitch
       x-needs: edit
       tags: [jobs]
-      summary: End a switch by hand, after you have stopped or started the job at its old scheduler.
+      summary: Finish a manual cutover, after you have stopped or started the job at its old scheduler.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -3296,7 +3298,8 @@ paths:
             schema:
               type: object
               properties:
-                at: {type: string, format: date-time, nullable: true, description: 'When you did that; now, if it is not given.'}
+                at: {type: string, format: date-time, nullable: true, description: 'When you switched the old scheduler; now, if it is
+                    not given.'}
       responses:
         '200':
           description: The job is on the other side.
@@ -3527,7 +3530,7 @@ paths:
       operationId: installKey
       x-needs: admin
       tags: [cluster]
-      summary: Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the request.
+      summary: Install a key with which all nodes can decrypt. Unless `complete` is true, repeat the request.
       requestBody:
         required: true
         content:
@@ -3830,7 +3833,7 @@ paths:
       operationId: removeNode
       x-needs: admin
       tags: [cluster]
-      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
+      summary: Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
       parameters:
       - name: node
         description: The node's name.
@@ -3858,7 +3861,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1}
       - name: limit
-        description: Of the jobs.
+        description: The most jobs to list.
         in: query
         schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
       responses:
@@ -3878,7 +3881,7 @@ paths:
       operationId: drain
       x-needs: admin
       tags: [cluster]
-      summary: Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same node.
+      summary: Drain a node, so that it gets no new runs. Runs in flight continue, and so do their retries on that node.
       parameters:
       - name: node
         description: The node's name.
@@ -3911,7 +3914,7 @@ paths:
         required: true
         schema: {type: string, minLength: 1}
       - name: limit
-        description: Of each list.
+        description: The most jobs in each list.
         in: query
         schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
       responses:
@@ -4026,7 +4029,7 @@ paths:
       tags: [notifications]
       summary: Who would be notified about a job, without creating it.
       requestBody:
-        description: The fields of a job that decide who is told. Others are ignored.
+        description: The fields of a job that decide who is notified. Others are ignored.
         required: true
         content:
           application/json:
@@ -4103,7 +4106,7 @@ paths:
       operationId: overview
       x-needs: view
       tags: [cluster]
-      summary: The cluster's health, running executions, the last day's problems, and upcoming fires, as this server sees them.
+      summary: This server's view of the cluster's health, running executions, the last day's problems and next fires.
       responses:
         '200':
           description: OK.
@@ -4135,7 +4138,7 @@ paths:
       operationId: pause
       x-needs: admin
       tags: [cluster]
-      summary: Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing changes.
+      summary: Pause all scheduling in the cluster, unless it is paused already. Runs in flight continue.
       requestBody:
         content:
           application/json:
@@ -4166,7 +4169,7 @@ paths:
       summary: End the sessions and signed links of somebody who leaves, and revoke the token of their name.
       parameters:
       - name: person
-        description: The name under which their changes are recorded.
+        description: The name under which the user's changes are recorded.
         in: path
         required: true
         schema: {type: string, minLength: 1}
@@ -4190,7 +4193,7 @@ paths:
       tags: [cluster]
       summary: What happened in a period, and which jobs are still broken.
       description: Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no longer
-        keep all successes of a frequent job; those of the last day are counted nevertheless. An answer may be five seconds old.
+        keep all successes of a frequent job; those of the last day are counted nevertheless. A response may be five seconds old.
       parameters:
       - name: since
         description: 'Earliest group, as a time. Default: 24 hours before `until`.'
@@ -4201,7 +4204,7 @@ paths:
         in: query
         schema: {type: string, format: date-time}
       - name: worst_first
-        description: 'Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or silenced it;
+        description: 'Begin `broken` with the worst job. The first difference decides: it is urgent; it is neither acknowledged nor silenced;
           it fails or doesn''t run, and is not just late or slow; it blocks more jobs; it has been broken for longer.'
         in: query
         schema: {type: boolean, default: false}
@@ -4444,15 +4447,15 @@ paths:
       x-needs: admin
       tags: [jobs]
       summary: Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
-      description: If no job can be stored, the answer is an error.
+      description: If no job can be stored, the response is an error.
       parameters:
       - name: atomic
-        description: If one job can't be stored, store none, and answer with an error.
+        description: If one job can't be stored, store none, and respond with an error.
         in: query
         allowEmptyValue: true
         schema: {type: string}
       - name: warnings
-        description: "Answer `success create NAME (warning: \u2026)` for a job that lacks a channel, a secret, a calendar or mail for\
+        description: "Return `success create NAME (warning: \u2026)` for a job that lacks a channel, a secret, a calendar or mail for\
           \ its owner."
         in: query
         allowEmptyValue: true
@@ -4683,14 +4686,14 @@ paths:
       x-needs: view
       tags: [jobs]
       summary: The jobs that fit some words best.
-      description: It finds the same jobs as `GET /v1/jobs?search=`. First come those whose name or display name is the text, then those
-        where it begins with it, then those where it has all the words.
+      description: It finds the same jobs as `GET /v1/jobs?search=`. First come the jobs whose name or display name equals the text, then
+        the jobs where it begins with the text, then the jobs where it has all the words.
       parameters:
       - name: limit
         in: query
         schema: {type: integer, minimum: 1, maximum: 100, default: 10}
       - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
         in: query
         schema: {type: string}
       responses:
@@ -4893,7 +4896,7 @@ paths:
       operationId: signInOffer
       x-needs: nothing
       tags: [access]
-      summary: How people can sign in to the dashboard. Needs no token.
+      summary: How users can sign in to the dashboard. Needs no token.
       security:
       - {}
       responses:
@@ -5021,7 +5024,7 @@ paths:
       operationId: silences
       x-needs: view
       tags: [notifications]
-      summary: The silences, maintenance windows and taken failures that are not over, the oldest first.
+      summary: The silences, maintenance windows and acknowledgements that are not over, the oldest first.
       parameters:
       - name: job
         description: Only those that name this job, also by a pattern.
@@ -5046,7 +5049,7 @@ paths:
       tags: [notifications]
       summary: Hold back the messages for which every given condition holds. Runs and checks go on.
       description: 'The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it ends,
-        people are told what is still broken. A cluster has at most 1,000 silences.'
+        channels are notified of what is still broken. A cluster has at most 1,000 silences.'
       parameters:
       - name: Idempotency-Key
         in: header
@@ -5121,7 +5124,7 @@ paths:
       operationId: deleteSilence
       x-needs: run
       tags: [notifications]
-      summary: End a silence. People are told what is still broken. Returns the silence as it was.
+      summary: End a silence. Channels are notified of what is still broken. Returns the silence as it was.
       parameters:
       - name: silence
         description: The silence's id.
@@ -5166,7 +5169,7 @@ paths:
       x-needs: sign-in
       tags: [cluster]
       summary: Whether this cluster schedules or stands by for another one.
-      description: A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start runs.
+      description: A standby answers 409 to requests that start runs or change jobs, calendars, groups, settings or the pause.
       responses:
         '200':
           description: OK.
@@ -5227,7 +5230,7 @@ paths:
       operationId: promote
       x-needs: admin
       tags: [cluster]
-      summary: Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
+      summary: Make this cluster schedule, and the other one stand by. Waits up to 25 s for the takeover.
       parameters:
       - name: force
         description: Take over even if the other cluster answers but can't be stopped.
@@ -5293,7 +5296,7 @@ paths:
       tags: [schedules]
       summary: Past runs and fires to come as bars, in rows by job, node or concurrency group.
       description: Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out. Nodes
-        are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one row.
+        are expected to stay as they are now. A response covers up to 50,000 executions, and 10,000 per row.
       parameters:
       - name: by
         in: query
@@ -5321,7 +5324,7 @@ paths:
         in: query
         schema: {type: integer, minimum: 1, maximum: 100, default: 50}
       - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
         in: query
         schema: {type: string}
       - name: group
@@ -5366,7 +5369,7 @@ paths:
         in: query
         schema: {type: string, format: date-time}
       - name: search
-        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case.
         in: query
         schema: {type: string}
       - name: group
@@ -5463,7 +5466,7 @@ paths:
       operationId: createToken
       x-needs: admin
       tags: [access]
-      summary: Make a token. Only this answer has its text.
+      summary: Create a token. Only this response has its text.
       description: A server that lets everybody in makes no tokens, because they would protect nothing.
       requestBody:
         content:
@@ -5568,7 +5571,7 @@ paths:
       operationId: untagged
       x-needs: view-all
       tags: [cluster]
-      summary: The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by name.
+      summary: The jobs without tags, by name. They run more than once when a cluster of one node grows.
       responses:
         '200':
           description: OK.
@@ -5623,7 +5626,7 @@ paths:
       operationId: views
       x-needs: view
       tags: [cluster]
-      summary: The views of the dashboard that are saved for everybody, by name. Those of a job that your roles don't show are left out.
+      summary: The dashboard's views that are saved for everybody, by name, except views of jobs that your roles hide.
       responses:
         '200':
           description: OK.
@@ -5705,7 +5708,7 @@ paths:
       x-needs: view
       tags: [jobs]
       summary: Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
-      description: All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
+      description: All changes apply together. The result only concerns jobs that the caller may see. Unknown fields are rejected.
       requestBody:
         required: true
         content:
@@ -7310,21 +7313,20 @@ components:
             description: Why the calendar may exclude less than you expect.
     Act:
       type: object
-      description: 'An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the object.'
+      description: 'An event in the audit log: what somebody did or tried. `kind` and `name` identify the object.'
       required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count, changes, cut]
       properties:
         id: {type: string}
         at: {type: string, format: date-time}
-        by: {type: string, description: 'A token''s name, `api` without tokens, a node or one of its directories, or the link that was used.
-            Empty if it is not known.'}
+        by: {type: string, description: 'A token''s name, `api` without tokens, a node or one of its directories, or a link. Empty if unknown.'}
         action: {$ref: '#/components/schemas/Action'}
         kind: {$ref: '#/components/schemas/ObjectKind'}
         name: {type: string, description: 'Runs, links, pings, backfills and the silences of one job have the name of their job. Other silences,
             the scheduling, the settings and the keyring have none.'}
         run_id: {type: string, description: The run that was started or ended; otherwise empty.}
         execution: {type: string, description: The execution that was ended; otherwise empty.}
-        detail: {type: string, description: 'A few words: the fields that changed, the reason of a pause, the description of a trigger,
-            the request that was refused.'}
+        detail: {type: string, description: 'A few words: the changed fields, a pause''s reason, a trigger''s description, or the refused
+            request.'}
         from: {type: string, description: The address that the request came from. Empty if a node acted by itself.}
         allowed: {type: boolean, description: False if the request was refused.}
         count: {type: integer, description: How often this was done in a row. Refusals and actions that change nothing in the store are
@@ -7486,7 +7488,7 @@ components:
               items: {$ref: '#/components/schemas/Blackout'}
               description: The times when it applies, if it is a maintenance window.
             reason: {type: string}
-            taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
+            taken: {type: boolean, description: Whether `created_by` has acknowledged the failure of its job.}
             created_at: {type: string, format: date-time}
             created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
             handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
@@ -7498,7 +7500,7 @@ components:
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
         urgent: {type: boolean, description: Whether the job's `notify.level` is `urgent`.}
         blocks: {type: integer, description: How many jobs can't run because of it.}
-        external: {type: boolean, description: Whether the job runs elsewhere.}
+        external: {type: boolean, description: Whether the job is external.}
         last_line: {type: string, description: The last line of the output of `run`.}
         run: {$ref: '#/components/schemas/RunInShort'}
         owner: {type: string, description: 'The job''s `owner`, or else its `owner_email`.'}
@@ -7506,7 +7508,7 @@ components:
         created_at: {type: string, format: date-time, nullable: true}
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string, description: 'Who changed the job last, or created it. Empty if that is not known.'}
-        may_run: {type: boolean, description: 'Whether the caller may run the job, and so take or silence it.'}
+        may_run: {type: boolean, description: 'Whether the caller may run the job, and so acknowledge or silence it.'}
     Buckets:
       type: object
       description: The number of executions with each result in each part of a period, which lasts `seconds`. The first one begins at `start`,
@@ -7641,11 +7643,11 @@ components:
           items: {$ref: '#/components/schemas/StoreMember'}
           description: Empty for an outside store, and for a single server, which uses SQLite.
         tolerates: {type: integer, nullable: true, description: 'How many more of the `members` may fail. Null if there are none, and negative
-            without a majority. Members with a `problem` are not counted on.'}
+            without a quorum. Members with a `problem` are not counted on.'}
         recoveries: {type: integer, description: How often the cluster was recovered or restored.}
     ComingOverlap:
       type: object
-      description: 'Jobs that will overlap if they take their usual time: a `job` with itself, more runs than a `group` has places, or jobs
+      description: 'Jobs that will overlap if they take their usual time: a `job` with itself, more runs than a `group` has slots, or jobs
         that are sure to share a `node` for a minute or more.'
       required: [kind, where, places, jobs, jobs_total, times, times_total, job, concurrency, free_at]
       properties:
@@ -7672,7 +7674,7 @@ components:
           type: string
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace]
           description: What that job does if it overlaps with itself.
-        free_at: {type: string, format: date-time, description: When that fire would find a place.}
+        free_at: {type: string, format: date-time, description: When that fire would find a free slot.}
     ComingOverlaps:
       type: object
       description: The overlaps in the future part of a period. At least seven days are searched.
@@ -7763,7 +7765,7 @@ components:
         follows:
           type: array
           items: {type: string}
-          description: The job's parents. It has the status of the worst of them, and is switched with them.
+          description: The job's parents. It has the status of the worst of them, and is cut over with them.
         counterpart:
           type: object
           description: A job as its old scheduler has it.
@@ -7783,7 +7785,7 @@ components:
           nullable: true
         move:
           type: object
-          description: Its switches; null without a counterpart.
+          description: The state of its migration; null without a counterpart.
           required: [job_name, scheduler, side, by_hand, fires_wait_since, waiting, failure, cut]
           properties:
             job_name: {type: string}
@@ -7793,13 +7795,13 @@ components:
             side:
               type: string
               enum: [there, taking, here, giving_back]
-            by_hand: {type: boolean, description: Whether the switch waits for a person.}
+            by_hand: {type: boolean, description: Whether the cutover waits for a user.}
             fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for
-                the end of the switch.}
-            waiting: {type: string, description: Why the switch is not done yet.}
-            failure: {type: string, description: Why the newest switch was called off.}
-            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires
-                up to this time, and the other runs the later fires.'}
+                the end of the cutover.}
+            waiting: {type: string, description: Why the cutover is not done yet.}
+            failure: {type: string, description: Why the newest cutover was called off.}
+            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest cutover. One side has run the fires
+                up to this time, and the other runs the rest.'}
           nullable: true
     ComparisonCounts:
       type: object
@@ -7811,9 +7813,9 @@ components:
         only_here: {type: integer}
         earlier: {type: integer, description: Earlier there than here.}
         later: {type: integer}
-        once: {type: integer, description: 'After a switch: run by exactly one side.'}
-        twice: {type: integer, description: 'After a switch: run by both sides.'}
-        missed: {type: integer, description: 'After a switch: run by neither side.'}
+        once: {type: integer, description: 'After a cutover: run by exactly one side.'}
+        twice: {type: integer, description: 'After a cutover: run by both sides.'}
+        missed: {type: integer, description: 'After a cutover: run by neither side.'}
         results: {type: integer, description: Runs whose exit code or output was compared.}
         exit_code: {type: integer, description: The compared runs whose exit codes differ.}
         output: {type: integer, description: The compared runs whose outputs differ.}
@@ -7866,7 +7868,7 @@ components:
         follows:
           type: array
           items: {type: string}
-          description: The job's parents. It has the status of the worst of them, and is switched with them.
+          description: The job's parents. It has the status of the worst of them, and is cut over with them.
         counterpart:
           type: object
           description: A job as its old scheduler has it.
@@ -7886,7 +7888,7 @@ components:
           nullable: true
         move:
           type: object
-          description: Its switches; null without a counterpart.
+          description: The state of its migration; null without a counterpart.
           required: [job_name, scheduler, side, by_hand, fires_wait_since, waiting, failure, cut]
           properties:
             job_name: {type: string}
@@ -7896,13 +7898,13 @@ components:
             side:
               type: string
               enum: [there, taking, here, giving_back]
-            by_hand: {type: boolean, description: Whether the switch waits for a person.}
+            by_hand: {type: boolean, description: Whether the cutover waits for a user.}
             fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for
-                the end of the switch.}
-            waiting: {type: string, description: Why the switch is not done yet.}
-            failure: {type: string, description: Why the newest switch was called off.}
-            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires
-                up to this time, and the other runs the later fires.'}
+                the end of the cutover.}
+            waiting: {type: string, description: Why the cutover is not done yet.}
+            failure: {type: string, description: Why the newest cutover was called off.}
+            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest cutover. One side has run the fires
+                up to this time, and the other runs the rest.'}
           nullable: true
         machines:
           type: array
@@ -7939,8 +7941,8 @@ components:
         waiting:
           type: array
           items: {$ref: '#/components/schemas/GroupUse'}
-        running_count: {type: integer, description: 'How many runs hold a place, including those of jobs that your roles don''t show.'}
-        waiting_count: {type: integer, description: 'How many runs wait for a place, including those of jobs that your roles don''t show.'}
+        running_count: {type: integer, description: 'How many runs hold a slot, including those of jobs that your roles don''t show.'}
+        waiting_count: {type: integer, description: 'How many runs wait for a slot, including those of jobs that your roles don''t show.'}
     CrontabLine:
       type: object
       description: A line of a crontab that is neither a comment nor a variable.
@@ -8187,7 +8189,7 @@ components:
         env:
           type: object
           additionalProperties: {type: string}
-        concurrency_group: {type: string, description: The concurrency group in which the run holds a place.}
+        concurrency_group: {type: string, description: The concurrency group in which the run holds a slot.}
         parents:
           type: array
           items: {$ref: '#/components/schemas/ParentRun'}
@@ -8269,7 +8271,7 @@ components:
           description: The fires and runs after that time, oldest first.
         told:
           type: object
-          description: Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on record.
+          description: Who was notified of the failure at that time, or without `at` of the newest failure; null if none is known.
           required: [at, run_id, about, receivers]
           properties:
             at: {type: string, format: date-time, description: 'When the run was due, or since when the job is blocked.'}
@@ -8393,7 +8395,7 @@ components:
           description: This parent's runs that have met the condition, while the job waits for its other parents.
     GroupUse:
       type: object
-      description: A run that holds a place or waits for one.
+      description: A run that holds a slot or waits for one.
       required: [job, group, run_id, since]
       properties:
         job: {type: string}
@@ -8420,7 +8422,7 @@ components:
         warnings:
           type: array
           items: {type: string}
-          description: 'Faults that don''t keep this server from working, or not yet: also those of other nodes, and of members of the store.'
+          description: Faults that don't keep this server from working yet, including faults of other nodes and of the store.
         alarms:
           type: array
           items: {type: string}
@@ -8482,7 +8484,7 @@ components:
         start_delay:
           type: array
           items: {type: integer, format: int64, nullable: true}
-          description: How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not start.
+          description: How many ms after it was due each run started. Null for retries and for runs outside the schedule.
     ImpactedJob:
       type: object
       description: A job that needs a node.
@@ -8529,7 +8531,7 @@ components:
         disabled: {type: integer}
         failing: {type: integer}
         in_outage: {type: integer}
-        shadow: {type: integer, description: 'Shadows count in `total`, `disabled` and `moving`, but in no other figure.'}
+        shadow: {type: integer, description: 'Shadows count in `total`, `disabled` and `moving`, but in no other number.'}
         moving: {type: integer, description: The jobs that are being migrated from an old scheduler.}
     JobLoad:
       type: object
@@ -8604,11 +8606,11 @@ components:
         made_tokens:
           type: array
           items: {type: string}
-          description: The tokens that they have made, and that still work.
+          description: The tokens that the user has created, and that still work.
         ping_jobs:
           type: array
           items: {type: string}
-          description: The jobs whose ping URLs they could read. These still work.
+          description: The jobs whose ping URLs the user could read. These URLs still work.
     Link:
       type: object
       description: A signed link, which runs one job.
@@ -8618,7 +8620,8 @@ components:
         id: {type: string}
         created_at: {type: string, format: date-time, nullable: true}
         created_by: {type: string}
-        owner: {type: string, nullable: true, description: The token or person with whose access it ends. Null if it has none in this cluster.}
+        owner: {type: string, nullable: true, description: The token or user whose loss of access ends the link. Null if the link has no
+            owner in this cluster.}
         owner_via:
           type: string
           enum: [nothing, token, token-file, provider, proxy, null]
@@ -8676,7 +8679,7 @@ components:
           nullable: true
         limits:
           type: object
-          description: What its settings let run there; null if it has no limits, or is too old to tell them.
+          description: What the node's settings allow to run there; null if it has no limits, or is too old to report them.
           required: [users, executors, commands]
           properties:
             users:
@@ -8771,13 +8774,13 @@ components:
         side:
           type: string
           enum: [there, taking, here, giving_back]
-        by_hand: {type: boolean, description: Whether the switch waits for a person.}
+        by_hand: {type: boolean, description: Whether the cutover waits for a user.}
         fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for the
-            end of the switch.}
-        waiting: {type: string, description: Why the switch is not done yet.}
-        failure: {type: string, description: Why the newest switch was called off.}
-        cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires up
-            to this time, and the other runs the later fires.'}
+            end of the cutover.}
+        waiting: {type: string, description: Why the cutover is not done yet.}
+        failure: {type: string, description: Why the newest cutover was called off.}
+        cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest cutover. One side has run the fires
+            up to this time, and the other runs the rest.'}
     NearbyFire:
       type: object
       description: A fire or run near the explained time, and what became of it.
@@ -8994,7 +8997,7 @@ components:
               items: {$ref: '#/components/schemas/Blackout'}
               description: The times when it applies, if it is a maintenance window.
             reason: {type: string}
-            taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
+            taken: {type: boolean, description: Whether `created_by` has acknowledged the failure of its job.}
             created_at: {type: string, format: date-time}
             created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
             handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
@@ -9033,7 +9036,7 @@ components:
         warnings:
           type: array
           items: {type: string}
-          description: Faults that don't keep this server from working, or not yet, and that no alarm tells of.
+          description: Faults that don't keep this server from working, or not yet, and that no alarm covers.
         alarms:
           type: array
           items: {$ref: '#/components/schemas/Alarm'}
@@ -9158,7 +9161,7 @@ components:
         stale_since: {$ref: '#/components/schemas/StaleSince'}
     Recipient:
       type: object
-      description: A channel that is told about a job, or its owner.
+      description: A channel that is notified about a job, or its owner.
       required: [channel, type, target, fault]
       properties:
         channel: {type: string, description: 'The name of a channel, or `owner`.'}
@@ -9201,7 +9204,7 @@ components:
       properties:
         job: {type: string}
         recovered: {type: string, format: date-time, nullable: true, description: When it worked again; null if it has not succeeded since.}
-        external: {type: boolean, description: Whether the job runs elsewhere.}
+        external: {type: boolean, description: Whether the job is external.}
         run: {$ref: '#/components/schemas/RunInShort'}
         last_line: {type: string, description: The last line of that run's output.}
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
@@ -9327,11 +9330,11 @@ components:
           description: Only after a write.
     Session:
       type: object
-      description: Somebody who has signed in at the identity provider.
+      description: The session of a user who has signed in at the identity provider.
       required: [id, name, roles, created_at, expires_at, used_at, from]
       properties:
         id: {type: string}
-        name: {type: string, description: 'The person, as changes name them.'}
+        name: {type: string, description: The name under which the user's changes are recorded.}
         roles:
           type: array
           items: {type: string}
@@ -9341,7 +9344,7 @@ components:
         from: {type: string, description: The address from which it was last used.}
     SignIn:
       type: object
-      description: How people can sign in.
+      description: How users can sign in.
       required: [tokens, provider]
       properties:
         tokens: {type: boolean, description: Whether a token is accepted.}
@@ -9385,7 +9388,7 @@ components:
           items: {$ref: '#/components/schemas/Blackout'}
           description: The times when it applies, if it is a maintenance window.
         reason: {type: string}
-        taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
+        taken: {type: boolean, description: Whether `created_by` has acknowledged the failure of its job.}
         created_at: {type: string, format: date-time}
         created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
         handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
@@ -9442,10 +9445,10 @@ components:
           type: array
           items: {type: string}
           description: The setting `standby-of`.
-        after: {type: string, description: How long the other cluster must be unreachable before a standby takes over; empty if it only
-            does so on command.}
+        after: {type: string, description: How long the other cluster must be unreachable before a standby takes over; empty if it needs
+            a command.}
         copied_at: {type: string, format: date-time, nullable: true, description: When a standby made its newest complete copy.}
-        switching: {type: boolean, description: 'Whether a switch has been asked for, and is not complete.'}
+        switching: {type: boolean, description: 'Whether a takeover has been requested, and is not complete.'}
         trouble: {type: string, description: Why the two clusters don't work together; empty if they do.}
         missing:
           type: array
@@ -9477,7 +9480,7 @@ components:
         size: {type: integer, nullable: true, description: 'The bytes in its file, which count towards `etcd-quota`.'}
         snapshot_at: {type: string, format: date-time, nullable: true}
         problem: {type: string, description: Why it is unavailable or unhealthy; empty if it is neither.}
-        revision: {type: integer, nullable: true, description: 'How many changes its etcd has. Without a majority, the server with the highest
+        revision: {type: integer, nullable: true, description: 'How many changes its etcd has. Without a quorum, the server with the highest
             number is the best to recover.'}
         decided_until: {type: string, format: date-time, nullable: true, description: Its data has the leader's decisions about all fires
             up to this time.}
@@ -9500,17 +9503,17 @@ components:
         last_run_id: {type: string, description: The same as text; empty for an alarm and for a blocked job.}
         node: {type: string, description: 'The node that is away, if that is the reason.'}
         detail: {type: string}
-        cause: {type: string, description: 'What other jobs may fail for, too, such as `db9 can''t be reached`. Empty unless the caller
-            may see the job''s output.'}
+        cause: {type: string, description: 'A cause that jobs may share, such as `db9 can''t be reached`. Empty if the caller may not see
+            the output.'}
         occasion:
           type: string
           enum: [news, reminder, escalated, unsilenced, returned, taken, closed]
           description: Why it is mentioned. `taken` and `closed` only go to services that keep incidents.
         urgent: {type: boolean}
         flapping: {type: boolean, description: 'Whether it is about a job that fails now and then, or has stopped that.'}
-        instead_of: {type: string, description: 'The channel that should have been told, or `owner`, if this default channel is told in
-            its place.'}
-        undelivered: {type: string, description: Why that channel was not told.}
+        instead_of: {type: string, description: 'The channel that should have been notified, or `owner`, if this default channel is notified
+            instead.'}
+        undelivered: {type: string, description: Why that channel was not notified.}
     Tick:
       type: object
       description: An execution as a mark in a chart.
@@ -9601,7 +9604,7 @@ components:
             are missing.'}
     Token:
       type: object
-      description: A token of the API, with the names of its roles. Only the answer that makes it has its text.
+      description: A token of the API, with the names of its roles. Only the response that creates it has its text.
       required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired]
       properties:
         name: {type: string}

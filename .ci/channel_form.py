@@ -20,13 +20,13 @@ def module() -> str:
     ]
     for name, kind in CHANNEL_KINDS.items():
         lines.append(f"  {name}: {{ title: {_js(kind.title)}, offer: {_js(kind.offer or kind.title)}, inputs: [")
-        lines += [f"    {_input(entered)}," for entered in kind.inputs]
+        lines += [f"    {_format_input(field)}," for field in kind.inputs]
         lines.append(f"  ], notice: {_js(kind.notice)} }}," if kind.notice else "  ] },")
     return "\n".join([*lines, "};\n"])
 
 
-def _input(entered: ChannelInput) -> str:
-    return _js({key: value for key, value in entered._asdict().items() if value and key not in ("flag", "metavar")})
+def _format_input(field: ChannelInput) -> str:
+    return _js({key: value for key, value in field._asdict().items() if value and key not in ("flag", "metavar")})
 
 
 def _js(value: object) -> str:

@@ -1,4 +1,4 @@
-"""Turns the schemas of answers into the client's typed dictionaries. `.ci/shapes.py` writes them.
+"""Turns the schemas of responses into the client's typed dictionaries. `.ci/shapes.py` writes them.
 
 Each name in `dkronpy.client.__all__` that a schema has becomes a type. Other objects are plain dictionaries."""
 
@@ -8,12 +8,12 @@ import keyword
 import textwrap
 from collections.abc import Mapping
 
-from answer_schemas import PLAIN, Schema
+from response_schemas import JSON_TYPE_NAMES, Schema
 
 from dkronpy import client
 
-WIDTH = 120
-HEAD = '''"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
+MAX_LINE_CHARS = 120
+MODULE_HEADER = '''"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
 
 Times are in RFC 3339. .ci/shapes.py writes this file from the structs beside the routes: don't edit it."""
 
@@ -25,28 +25,28 @@ from typing import Any, NotRequired, TypedDict
 from dkronpy.client.values import Chunk as Chunk
 from dkronpy.client.values import Piece as Piece
 '''
-SOURCES = {
+SCHEMAS_BY_TYPE = {
     "BackfillAnswer": ("BackfillChoice",),
     "Execution": ("Execution", "ExecutionRecord"),
     "Token": ("Token", "NewToken", "RevokedToken"),
 }
 """The schemas of the types that don't just mirror the schema of their name. The first says which fields are
 required."""
-_PYTHON_TYPES = {name: kind.__name__ for kind, name in PLAIN.items()}
+_PYTHON_TYPES = {name: kind.__name__ for kind, name in JSON_TYPE_NAMES.items()}
 
 
 class ClientTypes:
     def __init__(self, schemas: Mapping[str, Schema]) -> None:
         self._schemas = schemas
-        exported = [name for name in client.__all__ if name in SOURCES or name in schemas]
-        self._sources = {name: SOURCES.get(name, (name,)) for name in exported if name not in vars(client)}
+        exported = [name for name in client.__all__ if name in SCHEMAS_BY_TYPE or name in schemas]
+        self._sources = {name: SCHEMAS_BY_TYPE.get(name, (name,)) for name in exported if name not in vars(client)}
         self._types = {source: name for name, sources in self._sources.items() for source in sources}
         """The name of the client's type for each schema."""
 
     def module(self) -> str:
         """Return the text of dkronpy/client/shapes.py."""
         bases, classes = zip(*map(self._declarations, self._sources), strict=True)
-        return "\n\n".join([f"{HEAD}\n{''.join(bases)}", *classes])
+        return "\n\n".join([f"{MODULE_HEADER}\n{''.join(bases)}", *classes])
 
     def _declarations(self, name: str) -> tuple[str, str]:
         """Return a base class for the fields of a type that can't be attributes, if it has any, and its class."""
@@ -62,7 +62,8 @@ class ClientTypes:
                 keywords.append(f'"{field}": {annotation}')
             else:
                 lines += [f"    {field}: {annotation}", *_docstring(schema)]
-        base, body = f"_{name}Keywords", "\n".join(lines).lstrip("\n")
+        base = f"_{name}Keywords"
+        body = "\n".join(lines).lstrip("\n")
         if not keywords:
             return "", f"class {name}(TypedDict):\n{body}\n"
         return f'{base} = TypedDict("{base}", {{{", ".join(keywords)}}})\n', f"class {name}({base}):\n{body}\n"
@@ -112,5 +113,5 @@ def _docstring(schema: Schema) -> list[str]:
     if not text:
         return []
     return textwrap.wrap(
-        f'"""{text}"""', WIDTH, initial_indent="    ", subsequent_indent="    ", break_on_hyphens=False
+        f'"""{text}"""', MAX_LINE_CHARS, initial_indent="    ", subsequent_indent="    ", break_on_hyphens=False
     )

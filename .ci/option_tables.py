@@ -17,39 +17,42 @@ from dkronpy.plugins.options import described
 
 PAGES = [Path(__file__).parent.parent / "docs" / name for name in ("executors.md", "jobs.md")]
 MARKS = re.compile(r"(<!-- options of (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
-EVERY = PluginDescription("all", options=described(ExecutorOptions))
+COMMON = PluginDescription("all", options=described(ExecutorOptions))
 """The options that the tables of single executors leave out."""
 
 
 def page(path: Path) -> str:
     """Return a page with its tables up to date."""
-    known = {description.name: description for description in (EVERY, *found.documented())}
+    known = {description.name: description for description in (COMMON, *found.documented())}
 
-    def written(match: re.Match[str]) -> str:
+    def replace_table(match: re.Match[str]) -> str:
         if (description := known.get(match[2])) is None:
             return match[0]
-        left_out = () if match[2] in (EVERY.name, *BUILT_IN_EXECUTORS) else EVERY.options
+        left_out = () if match[2] in (COMMON.name, *BUILT_IN_EXECUTORS) else COMMON.options
         options = [option for option in description.options if option not in left_out]
-        return f"{match[1]}{table(options)}{match[3]}"
+        return f"{match[1]}{_format_table(options)}{match[3]}"
 
-    return MARKS.sub(written, path.read_text())
+    return MARKS.sub(replace_table, path.read_text())
 
 
-def table(options: Iterable[PluginOption]) -> str:
+def _format_table(options: Iterable[PluginOption]) -> str:
     """Return a Markdown table."""
-    rows = [f"| `{option.name}` | {_type(option)} | {_default(option)} | {_cell(option)} |\n" for option in options]
+    rows = [
+        f"| `{option.name}` | {_format_type(option)} | {_format_default(option)} | {_format_cell(option)} |\n"
+        for option in options
+    ]
     return "".join(["\n| option | type | default | meaning |\n|---|---|---|---|\n", *rows, "\n"])
 
 
-def _type(option: PluginOption) -> str:
+def _format_type(option: PluginOption) -> str:
     return " or ".join(f"`{choice}`" for choice in option.choices) or option.type
 
 
-def _default(option: PluginOption) -> str:
+def _format_default(option: PluginOption) -> str:
     return "required" if option.required else option.default and f"`{option.default}`"
 
 
-def _cell(option: PluginOption) -> str:
+def _format_cell(option: PluginOption) -> str:
     return option.description.replace("|", "\\|")
 
 

@@ -14,7 +14,7 @@ from importlib import import_module
 from types import NoneType, UnionType
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
-from answer_schemas import AnswerSchemas, Schema, descriptions, reference
+from response_schemas import ResponseSchemas, Schema, field_docstrings, reference
 
 from dkronpy.api.base.describe import Doc, HttpHeader, MediaTypes
 from dkronpy.api.base.idempotency import IDEMPOTENCY_KEY
@@ -45,7 +45,7 @@ ENTRY_PATTERN = re.compile(r"^([a-z0-9_.]+): (.*(?:\n +.*)*)", re.MULTILINE)
 """Matches `NAME: text` in a docstring, with its indented further lines."""
 
 
-def describe_paths(answers: AnswerSchemas, describe_struct: Callable[[type], Schema]) -> Schema:
+def describe_paths(registry: ResponseSchemas, describe_struct: Callable[[type], Schema]) -> Schema:
     """Return the `paths` of openapi.yaml. `describe_struct` returns the schema of a struct that a request sends."""
     import_module("dkronpy.agent.features")  # This loads the resources of dkronpy.api and of dkronpy.features.
     paths: Schema = {}
@@ -53,7 +53,7 @@ def describe_paths(answers: AnswerSchemas, describe_struct: Callable[[type], Sch
         if not resource.tag or not resource.__module__.startswith("dkronpy."):
             continue
         for declared, handler in resource.declarations():
-            writer = OperationWriter(declared, handler, answers, describe_struct)
+            writer = OperationWriter(declared, handler, registry, describe_struct)
             paths.setdefault(writer.path, {})[writer.method.lower()] = writer.describe(resource.tag)
     return {path: dict(sorted(paths[path].items())) for path in sorted(paths)}
 
@@ -68,11 +68,11 @@ class OperationWriter:
     """Describes one route."""
 
     def __init__(
-        self, declared: route, handler: Any, answers: AnswerSchemas, describe_struct: Callable[[type], Schema]
+        self, declared: route, handler: Any, registry: ResponseSchemas, describe_struct: Callable[[type], Schema]
     ) -> None:
         self._route = declared
         self._handler = handler
-        self._answers = answers
+        self._registry = registry
         self._describe_struct = describe_struct
         self.method, pattern = declared.endpoint.split()
         self.path = re.sub(r":[^}]*", "", pattern)
@@ -135,7 +135,7 @@ class OperationWriter:
             _adjust(schema, path, keywords)
         # The docstrings of structs in other modules are written for programmers, not for users.
         is_local = getattr(declared, "__module__", "") == self._handler.__module__
-        texts = descriptions(declared) if is_local else {}
+        texts = field_docstrings(declared) if is_local else {}
         for path, field in _walk_fields(schema):
             if text := self._entries.pop(path, texts.get(path)):
                 field["description"] = text
@@ -175,9 +175,8 @@ class OperationWriter:
         creates = self.method == "PUT" and re.fullmatch(r"[^{]*\{\w+\}", self.path)
         if "{" in self.path and not creates:
             yield 404
-        if self.path.startswith(
-            PING_PATH
-        ):  # Pings are accepted from every site, for every host name and in every size.
+        # Pings are accepted from every site, for every host name and in every size.
+        if self.path.startswith(PING_PATH):
             return
         yield from (403, 421)
         if self._body or self._route.replay:
@@ -196,7 +195,7 @@ class OperationWriter:
             schemas = {}
         else:
             value_type = get_args(inner)[0] if get_origin(inner) is JsonResponse else annotation
-            schemas = {"application/json": self._answers.describe(value_type)}
+            schemas = {"application/json": self._registry.describe(value_type)}
         text = " ".join(filter(None, (text, by_type.get(Doc, Doc("")).text)))
         response = {
             "description": text or f"{HTTPStatus(status).phrase}.",
@@ -208,7 +207,7 @@ class OperationWriter:
 
 def _flatten(target: Any, path: str = "") -> Iterator[HandlerArgument]:
     """Yield a handler's arguments, with the fields of each struct of query parameters in place of the struct."""
-    texts = descriptions(target) if inspect.isclass(target) else {}
+    texts = field_docstrings(target) if inspect.isclass(target) else {}
     for argument in inspect_arguments(target, path):
         if argument.source is None:
             yield from _flatten(argument.value_type)

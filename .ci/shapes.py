@@ -1,5 +1,5 @@
 """Writes the parts of openapi.yaml that follow from the code, and the client's types. This module describes documents
-(jobs, channels, roles, calendars), request bodies and executors' options. `answer_schemas.py` describes the other
+(jobs, channels, roles, calendars), request bodies and executors' options. `response_schemas.py` describes the other
 responses, and `route_schemas.py` the routes.
 
 python .ci/shapes.py
@@ -18,9 +18,9 @@ from typing import Any, get_args
 
 import msgspec
 import yaml
-from answer_schemas import AnswerSchemas, descriptions, reference
 from client_types import ClientTypes
 from pydantic import TypeAdapter
+from response_schemas import ResponseSchemas, field_docstrings, reference
 from route_schemas import describe_paths
 
 from dkronpy.api.base.schemas import JOB_FIELDS, JobStateSchema
@@ -36,16 +36,27 @@ from dkronpy.features.alerts.model.channel_secrets import SECRET_FIELDS
 from dkronpy.features.migration.model.migration import Counterpart
 
 ROOT = Path(__file__).parent.parent
-OPENAPI = ROOT / "openapi.yaml"
-CLIENT = ROOT / "dkronpy" / "client" / "shapes.py"
-BEGIN, END = "# Written by .ci/shapes.py: don't edit from here\n", "# to here.\n"
+OPENAPI_PATH = ROOT / "openapi.yaml"
+CLIENT_PATH = ROOT / "dkronpy" / "client" / "shapes.py"
+BEGIN_MARK = "# Written by .ci/shapes.py: don't edit from here\n"
+END_MARK = "# to here.\n"
 
 COMPONENTS = (Blackout, Counterpart, ScheduleEntry)
 """Records with a schema of their own."""
-UNUSED = {"$defs", "title", "propertyNames"}
-LIMITS = {"minLength", "maxLength", "pattern", "minimum", "maximum", "minItems", "maxItems", "maxProperties", "default"}
+UNUSED_KEYWORDS = {"$defs", "title", "propertyNames"}
+LIMIT_KEYWORDS = {
+    "minLength",
+    "maxLength",
+    "pattern",
+    "minimum",
+    "maximum",
+    "minItems",
+    "maxItems",
+    "maxProperties",
+    "default",
+}
 """The keywords that limit requests. Responses omit them, because another version may have stored other values."""
-EXAMPLE = {
+EXAMPLE_JOB = {
     "name": "job1",
     "schedule": "@every 10s",
     "timezone": "Europe/Berlin",
@@ -59,30 +70,35 @@ EXAMPLE = {
 }
 
 
-def job_schemas(answers: AnswerSchemas) -> dict[str, Any]:
+def job_schemas(registry: ResponseSchemas) -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe jobs."""
-    fields = _schema(Job, answer=False)["properties"]
-    shown = _schema(Job, answer=True)["properties"] | answers.of_object(JobStateSchema)["properties"]
-    shown |= {name: {"type": "string", "description": descriptions(Job)[name]} for name in ("source", "removed_from")}
-    dependency, notify = shown["depends_on"], fields["notify"]
-    shown["depends_on"] = reference("Dependency")
+    fields = _schema(Job, is_response=False)["properties"]
+    returned = _schema(Job, is_response=True)["properties"] | registry.describe_object(JobStateSchema)["properties"]
+    returned |= {
+        name: {"type": "string", "description": field_docstrings(Job)[name]} for name in ("source", "removed_from")
+    }
+    dependency = returned["depends_on"]
+    notify = fields["notify"]
+    returned["depends_on"] = reference("Dependency")
     fields["notify"] = reference("NotifyFields")
-    escalation, notify["properties"]["escalate"] = notify["properties"]["escalate"], reference("EscalationFields")
+    escalation = notify["properties"]["escalate"]
+    notify["properties"]["escalate"] = reference("EscalationFields")
     parents = dependency["properties"]["parents"]
-    parent, parents["items"] = parents["items"], reference("DependencyParent")
+    parent = parents["items"]
+    parents["items"] = reference("DependencyParent")
     for name in ("tags", "metadata"):
-        shown[name]["nullable"] = True
+        returned[name]["nullable"] = True
     return {
-        **{record.__name__: _schema(record, answer=False) for record in COMPONENTS},
+        **{record.__name__: _schema(record, is_response=False) for record in COMPONENTS},
         "JobFields": {"type": "object", "properties": fields},
         "JobDefinition": {
-            "type": "object", "required": ["name", "executor"], "properties": fields, "example": EXAMPLE
+            "type": "object", "required": ["name", "executor"], "properties": fields, "example": EXAMPLE_JOB
         },
         "Job": {
             "type": "object",
             "description": "A job with its state.",
             "required": [*JOB_FIELDS],
-            "properties": {name: shown[name] for name in JOB_FIELDS},
+            "properties": {name: returned[name] for name in JOB_FIELDS},
         },
         "Dependency": dependency,
         "DependencyParent": parent,
@@ -94,16 +110,17 @@ def job_schemas(answers: AnswerSchemas) -> dict[str, Any]:
 def channel_schemas() -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe channels. Responses lack the secrets, and a request can omit the
     secrets that are stored already."""
-    fields, shown = _schema(Channel, answer=False)["properties"], _schema(Channel, answer=True)["properties"]
+    fields = _schema(Channel, is_response=False)["properties"]
+    returned = _schema(Channel, is_response=True)["properties"]
     for secret in SECRET_FIELDS:
         kind, _, field = secret.partition(".")
         if field:
-            del shown[kind]["properties"][field]
-            for schema in (shown[kind], fields[kind]):
+            del returned[kind]["properties"][field]
+            for schema in (returned[kind], fields[kind]):
                 if required := [name for name in schema.pop("required", ()) if name != field]:
                     schema["required"] = required
         else:
-            del shown[kind]
+            del returned[kind]
     properties = {
         "name": {"type": "string"},
         "type": {"type": "string", "enum": [*CHANNEL_KINDS]},
@@ -111,7 +128,7 @@ def channel_schemas() -> dict[str, Any]:
             "type": "string",
             "description": "The receivers, the service or its host, the notifier, or the scheme of Apprise's URL.",
         },
-        **shown,
+        **returned,
         "secrets": {
             "type": "array", "items": {"type": "string"}, "description": "The secret fields that are set."
         },
@@ -140,14 +157,14 @@ def channel_schemas() -> dict[str, Any]:
 
 def role_schemas() -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe roles. The path names a role that is written."""
-    fields = _schema(Role, answer=False)
+    fields = _schema(Role, is_response=False)
     fields["properties"]["name"] = {
         "type": "string",
         "nullable": True,
         "description": "If given, the name in the path.",
     }
     properties = {
-        **_schema(Role, answer=True)["properties"],
+        **_schema(Role, is_response=True)["properties"],
         "built_in": {"type": "boolean", "description": "Whether the role always exists and can't be changed."},
         "updated_at": {"type": "string", "format": "date-time", "nullable": True},
         "updated_by": {"type": "string"},
@@ -158,16 +175,16 @@ def role_schemas() -> dict[str, Any]:
     }
 
 
-def calendar_schemas(answers: AnswerSchemas) -> dict[str, Any]:
-    """Return the schemas of openapi.yaml that describe calendars in answers."""
-    shown = _schema(Calendar, answer=True)["properties"] | {
+def calendar_schemas(registry: ResponseSchemas) -> dict[str, Any]:
+    """Return the schemas of openapi.yaml that describe calendars in responses."""
+    returned = _schema(Calendar, is_response=True)["properties"] | {
         "name": {"type": "string"},
         "holiday_days": {
-            "type": "array", "items": {"type": "string"}, "description": descriptions(Calendar)["holiday_days"]
+            "type": "array", "items": {"type": "string"}, "description": field_docstrings(Calendar)["holiday_days"]
         },
     }  # fmt: skip
-    properties = {name: shown[name] for name in calendar_document("", Calendar())}
-    review = answers.of_object(CalendarReviewSchema)["properties"]
+    properties = {name: returned[name] for name in calendar_document("", Calendar())}
+    review = registry.describe_object(CalendarReviewSchema)["properties"]
     return {
         "Calendar": _response_schema("Times when jobs do not run.", properties),
         "ChangedCalendar": _extend_schema("Calendar", "A calendar after a write.", review, required=False),
@@ -198,7 +215,7 @@ def request_schema(record: type) -> dict[str, Any]:
         return reference(record.__name__)
     if not issubclass(record, Document):
         return _inline_struct(record)
-    schema = _schema(record, answer=False)
+    schema = _schema(record, is_response=False)
     for field in writable_fields(record):
         part = schema["properties"][field.encode_name]
         for inner in (part, *part.get("items", part).get("properties", {}).values()):
@@ -223,7 +240,7 @@ def _inline_struct(record: type) -> dict[str, Any]:
         if isinstance(item, msgspec.StructMeta):
             properties[field.encode_name] = {"type": "array", "items": _inline_struct(item)}
         else:
-            properties[field.encode_name] = AnswerSchemas().describe(field.type)
+            properties[field.encode_name] = ResponseSchemas().describe(field.type)
     required = [field.encode_name for field in fields if field.required]
     return {"type": "object", "required": required, "properties": properties}
 
@@ -238,11 +255,11 @@ def _extend_schema(base: str, description: str, properties: dict[str, Any], *, r
     return {"description": description, "allOf": [reference(base), more]}
 
 
-def _schema(record: type[Document], *, answer: bool) -> dict[str, Any]:
-    """Return the schema of a record, as users write it or as answers show it."""
-    schema = TypeAdapter(record).json_schema(mode="serialization" if answer else "validation")
-    plain = _to_openapi(schema, schema.get("$defs", {}), UNUSED | (LIMITS if answer else set()))
-    return _complete_schema(plain, record, answer=answer)
+def _schema(record: type[Document], *, is_response: bool) -> dict[str, Any]:
+    """Return the schema of a record, as users write it or as responses show it."""
+    schema = TypeAdapter(record).json_schema(mode="serialization" if is_response else "validation")
+    plain = _to_openapi(schema, schema.get("$defs", {}), UNUSED_KEYWORDS | (LIMIT_KEYWORDS if is_response else set()))
+    return _complete_schema(plain, record, is_response=is_response)
 
 
 def _to_openapi(schema: Any, types: dict[str, Any], dropped: Set[str]) -> Any:
@@ -252,19 +269,21 @@ def _to_openapi(schema: Any, types: dict[str, Any], dropped: Set[str]) -> Any:
     if not isinstance(schema, dict):
         return schema.value if isinstance(schema, Enum) else schema
     if "$ref" in schema:
-        found = types[schema["$ref"].split("/")[-1]]
-        return {"type": found["type"], "enum": [*found["enum"]]}
+        enum = types[schema["$ref"].split("/")[-1]]
+        return {"type": enum["type"], "enum": [*enum["enum"]]}
     options = schema.get("anyOf", [])
     if {"type": "null"} in options:
         left = [option for option in options if option != {"type": "null"}]
         return _allow_null(_to_openapi(left[0] if len(left) == 1 else {"anyOf": left}, types, dropped))
     order = dict.fromkeys(("type", "format", "required")) | schema
-    found = {key: _to_openapi(order[key], types, dropped) for key in order if key in schema and key not in dropped}
+    result = {key: _to_openapi(order[key], types, dropped) for key in order if key in schema and key not in dropped}
     if "properties" in schema:
-        found["properties"] = {name: _to_openapi(field, types, dropped) for name, field in schema["properties"].items()}
-    if values := found.pop("patternProperties", None):
-        (found["additionalProperties"],) = values.values()
-    return found
+        result["properties"] = {
+            name: _to_openapi(field, types, dropped) for name, field in schema["properties"].items()
+        }
+    if values := result.pop("patternProperties", None):
+        (result["additionalProperties"],) = values.values()
+    return result
 
 
 def _allow_null(schema: dict[str, Any]) -> dict[str, Any]:
@@ -275,10 +294,11 @@ def _allow_null(schema: dict[str, Any]) -> dict[str, Any]:
     return schema
 
 
-def _complete_schema(schema: dict[str, Any], record: type[Document], *, answer: bool) -> dict[str, Any]:
-    """Add what pydantic does not know. What users write may be null and has descriptions and defaults; answers have
+def _complete_schema(schema: dict[str, Any], record: type[Document], *, is_response: bool) -> dict[str, Any]:
+    """Add what pydantic does not know. What users write may be null and has descriptions and defaults; responses have
     every field."""
-    texts, fields = descriptions(record), writable_fields(record)
+    texts = field_docstrings(record)
+    fields = writable_fields(record)
     defaults = Document.to_document(
         record(**{field.name: _placeholder(field.type) for field in fields if field.required})
     )
@@ -286,12 +306,12 @@ def _complete_schema(schema: dict[str, Any], record: type[Document], *, answer: 
         part = schema["properties"][field.encode_name]
         if inner := _record_in(field.type):
             whole = part.get("items", part)
-            if "oneOf" in whole and answer:
+            if "oneOf" in whole and is_response:
                 whole = part["items"] = whole["oneOf"][-1]
-            _complete_schema(whole["oneOf"][-1] if "oneOf" in whole else whole, inner, answer=answer)
+            _complete_schema(whole["oneOf"][-1] if "oneOf" in whole else whole, inner, is_response=is_response)
             if inner in COMPONENTS:
                 part["items"] = reference(inner.__name__)
-        if answer:
+        if is_response:
             continue
         if not field.required:
             _allow_null(part)
@@ -301,7 +321,7 @@ def _complete_schema(schema: dict[str, Any], record: type[Document], *, answer: 
                 part["default"] = defaults[field.name]
         if field.name in texts:
             part["description"] = texts[field.name]
-    if answer:
+    if is_response:
         schema["required"] = [*schema["properties"]]
     return schema
 
@@ -316,21 +336,21 @@ def _record_in(type: Any) -> type[Document] | None:
     """Return the record in a field's type, such as that of `tuple[Blackout, ...]`."""
     if inspect.isclass(type) and issubclass(type, Document):
         return type
-    return next((found for part in get_args(type) if (found := _record_in(part))), None)
+    return next((result for part in get_args(type) if (result := _record_in(part))), None)
 
 
-def generated() -> dict[Path, str]:
+def generate_files() -> dict[Path, str]:
     """Return the new texts of openapi.yaml and of the client's types. The document only gets the schemas of responses
     to which its other parts refer."""
-    head, middle, tail = re.split(f"(?s) *{BEGIN}.*?{END}", OPENAPI.read_text())
-    answers = AnswerSchemas()
-    paths = _dump(describe_paths(answers, request_schema), indent="  ")
-    answers.add(re.findall(r"#/components/schemas/(\w+)", paths + middle + tail))
-    schemas = job_schemas(answers) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(answers)
-    schemas |= dict(sorted(answers.named.items())) | execution_schemas(answers.named["Execution"])
+    head, middle, tail = re.split(f"(?s) *{BEGIN_MARK}.*?{END_MARK}", OPENAPI_PATH.read_text())
+    registry = ResponseSchemas()
+    paths = _dump(describe_paths(registry, request_schema), indent="  ")
+    registry.add(re.findall(r"#/components/schemas/(\w+)", paths + middle + tail))
+    schemas = job_schemas(registry) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(registry)
+    schemas |= dict(sorted(registry.named.items())) | execution_schemas(registry.named["Execution"])
     return {
-        OPENAPI: head + paths + middle + _dump(schemas, indent="    ") + tail,
-        CLIENT: ClientTypes(schemas).module(),
+        OPENAPI_PATH: head + paths + middle + _dump(schemas, indent="    ") + tail,
+        CLIENT_PATH: ClientTypes(schemas).module(),
     }
 
 
@@ -338,9 +358,9 @@ def _dump(section: dict[str, Any], indent: str) -> str:
     """Return a generated section as YAML between its two marks."""
     # The detour through JSON turns enumerations into texts, and keeps YAML from writing anchors for shared objects.
     text = yaml.safe_dump(json.loads(json.dumps(section)), sort_keys=False, width=130, default_flow_style=None)
-    return textwrap.indent(BEGIN + text + END, indent)
+    return textwrap.indent(BEGIN_MARK + text + END_MARK, indent)
 
 
 if __name__ == "__main__":
-    for path, text in generated().items():
+    for path, text in generate_files().items():
         path.write_text(text)

@@ -19,14 +19,12 @@ _WhatIfKeywords = TypedDict("_WhatIfKeywords", {"from": str})
 
 
 class Act(_ActKeywords):
-    """An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the
-    object."""
+    """An event in the audit log: what somebody did or tried. `kind` and `name` identify the object."""
 
     id: str
     at: str
     by: str
-    """A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is
-    not known."""
+    """A token's name, `api` without tokens, a node or one of its directories, or a link. Empty if unknown."""
     action: str
     kind: str
     name: str
@@ -37,8 +35,7 @@ class Act(_ActKeywords):
     execution: str
     """The execution that was ended; otherwise empty."""
     detail: str
-    """A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was
-    refused."""
+    """A few words: the changed fields, a pause's reason, a trigger's description, or the refused request."""
     allowed: bool
     """False if the request was refused."""
     count: int
@@ -240,7 +237,7 @@ class ClusterStore(TypedDict):
     members: list[StoreMember]
     """Empty for an outside store, and for a single server, which uses SQLite."""
     tolerates: int | None
-    """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
+    """How many more of the `members` may fail. Null if there are none, and negative without a quorum. Members with a
     `problem` are not counted on."""
     recoveries: int
     """How often the cluster was recovered or restored."""
@@ -291,11 +288,11 @@ class Comparison(TypedDict):
     side: str
     """Who runs the job. `there`: it is a shadow. Values: `there`, `taking`, `here`, `giving_back`."""
     follows: list[str]
-    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    """The job's parents. It has the status of the worst of them, and is cut over with them."""
     counterpart: dict[str, Any] | None
     """A job as its old scheduler has it."""
     move: Move | None
-    """Its switches; null without a counterpart."""
+    """The state of its migration; null without a counterpart."""
 
 
 class ComparisonDetails(TypedDict):
@@ -321,11 +318,11 @@ class ComparisonDetails(TypedDict):
     side: str
     """Who runs the job. `there`: it is a shadow. Values: `there`, `taking`, `here`, `giving_back`."""
     follows: list[str]
-    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    """The job's parents. It has the status of the worst of them, and is cut over with them."""
     counterpart: dict[str, Any] | None
     """A job as its old scheduler has it."""
     move: Move | None
-    """Its switches; null without a counterpart."""
+    """The state of its migration; null without a counterpart."""
     machines: list[dict[str, Any]]
     differences: list[dict[str, Any]]
     """The newest differences, newest first."""
@@ -351,9 +348,9 @@ class ConcurrencyGroup(TypedDict):
     running: list[GroupUse]
     waiting: list[GroupUse]
     running_count: int
-    """How many runs hold a place, including those of jobs that your roles don't show."""
+    """How many runs hold a slot, including those of jobs that your roles don't show."""
     waiting_count: int
-    """How many runs wait for a place, including those of jobs that your roles don't show."""
+    """How many runs wait for a slot, including those of jobs that your roles don't show."""
 
 
 class CrontabLine(TypedDict):
@@ -542,7 +539,7 @@ class Execution(TypedDict):
     """The nodes that had this attempt before and could not start it, in that order."""
     env: dict[str, str]
     concurrency_group: str
-    """The concurrency group in which the run holds a place."""
+    """The concurrency group in which the run holds a slot."""
     parents: list[ParentRun]
     """The parents' runs that started it."""
     delay_seconds: float | None
@@ -615,8 +612,7 @@ class Explanation(TypedDict):
     after: list[NearbyFire]
     """The fires and runs after that time, oldest first."""
     told: dict[str, Any] | None
-    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on
-    record."""
+    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is known."""
 
 
 class Fire(TypedDict):
@@ -678,7 +674,7 @@ class GraphParent(TypedDict):
 
 
 class GroupUse(TypedDict):
-    """A run that holds a place or waits for one."""
+    """A run that holds a slot or waits for one."""
 
     job: str
     group: int
@@ -813,9 +809,9 @@ class Leaver(TypedDict):
     in_token_file: bool
     """Whether this server's token file has a token of this name. It still works, and so do its links."""
     made_tokens: list[str]
-    """The tokens that they have made, and that still work."""
+    """The tokens that the user has created, and that still work."""
     ping_jobs: list[str]
-    """The jobs whose ping URLs they could read. These still work."""
+    """The jobs whose ping URLs the user could read. These URLs still work."""
 
 
 class Link(TypedDict):
@@ -826,7 +822,7 @@ class Link(TypedDict):
     created_at: str | None
     created_by: str
     owner: str | None
-    """The token or person with whose access it ends. Null if it has none in this cluster."""
+    """The token or user whose loss of access ends the link. Null if the link has no owner in this cluster."""
     owner_via: str | None
     """How the owner signs in. Values: `nothing`, `token`, `token-file`, `provider`, `proxy`."""
     expires_at: str | None
@@ -864,7 +860,7 @@ class Member(TypedDict):
     drained: dict[str, str] | None
     """When and by whom it was drained; null if it is not drained."""
     limits: dict[str, Any] | None
-    """What its settings let run there; null if it has no limits, or is too old to tell them."""
+    """What the node's settings allow to run there; null if it has no limits, or is too old to report them."""
 
 
 class Move(TypedDict):
@@ -876,15 +872,15 @@ class Move(TypedDict):
     side: str
     """Values: `there`, `taking`, `here`, `giving_back`."""
     by_hand: bool
-    """Whether the switch waits for a person."""
+    """Whether the cutover waits for a user."""
     fires_wait_since: str | None
-    """Since when its fires have been waiting for the end of the switch."""
+    """Since when its fires have been waiting for the end of the cutover."""
     waiting: str
-    """Why the switch is not done yet."""
+    """Why the cutover is not done yet."""
     failure: str
-    """Why the newest switch was called off."""
+    """Why the newest cutover was called off."""
     cut: str | None
-    """The time of the newest switch. One side has run the fires up to this time, and the other runs the later fires."""
+    """The time of the newest cutover. One side has run the fires up to this time, and the other runs the rest."""
 
 
 class NearbyFire(TypedDict):
@@ -988,7 +984,7 @@ class Peer(TypedDict):
 
 
 class Recipient(TypedDict):
-    """A channel that is told about a job, or its owner."""
+    """A channel that is notified about a job, or its owner."""
 
     channel: str
     """The name of a channel, or `owner`."""
@@ -1096,11 +1092,11 @@ class Secret(TypedDict):
 
 
 class Session(_SessionKeywords):
-    """Somebody who has signed in at the identity provider."""
+    """The session of a user who has signed in at the identity provider."""
 
     id: str
     name: str
-    """The person, as changes name them."""
+    """The name under which the user's changes are recorded."""
     roles: list[str]
     created_at: str
     expires_at: str
@@ -1125,7 +1121,7 @@ class Silence(TypedDict):
     """The times when it applies, if it is a maintenance window."""
     reason: str
     taken: bool
-    """Whether `created_by` has taken the failure of its job."""
+    """Whether `created_by` has acknowledged the failure of its job."""
     created_at: str
     created_by: str
     """Who made it. For a failure that was handed over: who has it."""
@@ -1147,12 +1143,11 @@ class Standby(TypedDict):
     other: list[str]
     """The setting `standby-of`."""
     after: str
-    """How long the other cluster must be unreachable before a standby takes over; empty if it only does so on
-    command."""
+    """How long the other cluster must be unreachable before a standby takes over; empty if it needs a command."""
     copied_at: str | None
     """When a standby made its newest complete copy."""
     switching: bool
-    """Whether a switch has been asked for, and is not complete."""
+    """Whether a takeover has been requested, and is not complete."""
     trouble: str
     """Why the two clusters don't work together; empty if they do."""
     missing: list[str]
@@ -1175,7 +1170,7 @@ class StoreMember(TypedDict):
     problem: str
     """Why it is unavailable or unhealthy; empty if it is neither."""
     revision: int | None
-    """How many changes its etcd has. Without a majority, the server with the highest number is the best to recover."""
+    """How many changes its etcd has. Without a quorum, the server with the highest number is the best to recover."""
     decided_until: str | None
     """Its data has the leader's decisions about all fires up to this time."""
 
@@ -1203,8 +1198,7 @@ class Subject(TypedDict):
     """The node that is away, if that is the reason."""
     detail: str
     cause: str
-    """What other jobs may fail for, too, such as `db9 can't be reached`. Empty unless the caller may see the job's
-    output."""
+    """A cause that jobs may share, such as `db9 can't be reached`. Empty if the caller may not see the output."""
     occasion: str
     """Why it is mentioned. `taken` and `closed` only go to services that keep incidents. Values: `news`, `reminder`,
     `escalated`, `unsilenced`, `returned`, `taken`, `closed`."""
@@ -1212,9 +1206,9 @@ class Subject(TypedDict):
     flapping: bool
     """Whether it is about a job that fails now and then, or has stopped that."""
     instead_of: str
-    """The channel that should have been told, or `owner`, if this default channel is told in its place."""
+    """The channel that should have been notified, or `owner`, if this default channel is notified instead."""
     undelivered: str
-    """Why that channel was not told."""
+    """Why that channel was not notified."""
 
 
 class TimelinePage(_TimelinePageKeywords):
@@ -1244,7 +1238,7 @@ class TimelinePreview(TypedDict):
 
 
 class Token(TypedDict):
-    """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
+    """A token of the API, with the names of its roles. Only the response that creates it has its text."""
 
     name: str
     roles: list[str]

@@ -92,12 +92,8 @@ class RoleRoutes(ContextResource, tag="access"):
 
 
 def describe_role(role: Role) -> dict[str, Any]:
-    return {
-        **role.to_document(),
-        "built_in": role.name in BUILT_IN_ROLES,
-        "updated_at": time_or_null(role.since),
-        "updated_by": role.by,
-    }
+    updated = {"updated_at": time_or_null(role.since), "updated_by": role.by}
+    return {**role.to_document(), "built_in": role.name in BUILT_IN_ROLES, **updated}
 
 
 def _no_role(name: str) -> HttpError:
@@ -196,7 +192,7 @@ class AccountRoutes(ContextResource, tag="access"):
 
     @route("POST /v1/tokens", Permission.ADMIN, status=201, errors=[409, 503, 507])
     async def create_token(self, request: Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenSchema:
-        """Make a token. Only this answer has its text.
+        """Create a token. Only this response has its text.
 
         A server that lets everybody in makes no tokens, because they would protect nothing.
 
@@ -288,7 +284,7 @@ class AccountRoutes(ContextResource, tag="access"):
     async def end_person(self, request: Request, name: PathText) -> LeaverSchema:
         """End the sessions and signed links of somebody who leaves, and revoke the token of their name.
 
-        person: The name under which their changes are recorded.
+        person: The name under which the user's changes are recorded.
         200: What has ended, and what they may still have."""
         author = author_of(request)
         users = self._catalog.users.find_by_name(name)

@@ -56,10 +56,9 @@ class Authenticator:
         if scheme.lower() != "bearer" or not secret.strip():
             if (user := self._find_user(request)) is not None:
                 return user
-            first = (
-                "sign in at the dashboard, or send a token" if settings.has_sign_in else "a token is needed: send it"
-            )
-            raise unauthorized(f"{first} as 'Authorization: Bearer TOKEN'")
+            if settings.has_sign_in:
+                raise unauthorized("sign in at the dashboard, or send a token as 'Authorization: Bearer TOKEN'")
+            raise unauthorized("a token is needed: send it as 'Authorization: Bearer TOKEN'")
         digest = hash_token(secret.strip())
         return self._find_file_token(digest) or self._find_stored_token(digest, client_address(request, settings))
 
@@ -118,11 +117,8 @@ class Authenticator:
         for name in {*role_names} - known.keys() - self._logged_missing_roles:
             self._logged_missing_roles.add(name)
             log.warning("there is no role %r, so it allows nothing: create it with dkron role create", name)
-        names = frozenset(
-            name
-            for name, role in known.items()
-            if name in role_names or any(matches_group(group, role.groups) for group in member_of)
-        )
+        by_group = (name for name in known if any(matches_group(group, known[name].groups) for group in member_of))
+        names = frozenset(by_group) | (known.keys() & role_names)
         found = tuple(role for name, role in known.items() if name in names)
         access = self._accesses.get(names)
         if access is None or access.roles != found:

@@ -174,12 +174,9 @@ class LinkOwners(ContextUser):
         for user in self._catalog.users.find_by_name(name):
             await self._catalog.users.delete(user)
             ids.add(user.id)  # their links may be under an earlier name
-        return [
-            JobLink(job, id, link)
-            for job, id, link in self.usable_links()
-            if (link.by == name or (link.owner is not None and link.owner.id in ids))
-            and self.find_lost_access(job, link)
-        ]
+        links = self.usable_links()
+        owned = (one for one in links if one.link.by == name or (one.link.owner and one.link.owner.id in ids))
+        return [one for one in owned if self.find_lost_access(one.job, one.link)]
 
 
 # ---- The leader's background work that ends sessions and signed links when their owners lose access.

@@ -35,10 +35,8 @@ RUN_LINK_PATH: Final = "/v1/links/{job}/{token}"
 ACKNOWLEDGE_LINK_PATH: Final = "/take/{job}/{token}"
 """The paths that need no token. The first runs a job, and the second acknowledges a job's failure."""
 _PRIVATE_HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
-PAGE_HEADERS: Final = {
-    **_PRIVATE_HEADERS,
-    "Content-Security-Policy": "default-src 'none'; form-action 'self'; frame-ancestors 'none'",
-}
+PAGE_POLICY: Final = "default-src 'none'; form-action 'self'; frame-ancestors 'none'"
+PAGE_HEADERS: Final = {**_PRIVATE_HEADERS, "Content-Security-Policy": PAGE_POLICY}
 _PAGE_TEMPLATE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}</title>
 <p>This link runs the job <b>{job}</b>{once}. It is valid until {expires}.</p><p>{description}</p>
 <form method="post"><button>Run {job}</button></form>
@@ -55,7 +53,7 @@ class LinkSchema(msgspec.Struct, frozen=True):
     created_at: Timestamp | None
     created_by: str
     owner: str | None
-    """The token or person with whose access it ends. Null if it has none in this cluster."""
+    """The token or user whose loss of access ends the link. Null if the link has no owner in this cluster."""
     owner_via: AuthMethod | None
     """How the owner signs in."""
     expires_at: Timestamp | None
@@ -139,9 +137,8 @@ class LinkRoutes(ContextResource, tag="links"):
         link: The link's id."""
         self._context.require_job(name)
         owner = await self._owners.owner_for_caller(caller(request))
-        return self._describe(
-            name, id, await self._catalog.links.transfer(name, id, by=author_of(request), owner=owner)
-        )
+        link = await self._catalog.links.transfer(name, id, by=author_of(request), owner=owner)
+        return self._describe(name, id, link)
 
     def _describe(self, name: str, id: str, link: Link | None) -> LinkSchema:
         if link is None:
@@ -155,12 +152,9 @@ class LinkRoutes(ContextResource, tag="links"):
         410: The link has expired or has been used."""
         # Mail scanners open links, so only the page's button runs the job.
         link = self._catalog.links.check(name, token, self._owners.find_lost_access)
-        page = _PAGE_TEMPLATE.format(
-            job=escape(name),
-            once=", once" if link.once else "",
-            expires=format_rfc3339(link.expires)[:19].replace("T", " ") + " UTC",
-            description=escape(link.description),
-        )
+        once = ", once" if link.once else ""
+        expires = format_rfc3339(link.expires)[:19].replace("T", " ") + " UTC"
+        page = _PAGE_TEMPLATE.format(job=escape(name), once=once, expires=expires, description=escape(link.description))
         return Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
     @route(f"POST {RUN_LINK_PATH}", Permission.NOTHING, replay=_respond_used)

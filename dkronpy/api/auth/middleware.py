@@ -18,6 +18,7 @@ from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.context import ApiHooks, Services
 from dkronpy.api.base.requests import SAFE_METHODS, is_ping, route_pattern
 from dkronpy.api.base.responses import EXPECTED_ERRORS, HttpError, to_problem
+from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.job_names import find_job
@@ -26,6 +27,7 @@ from dkronpy.storage.catalog.writing import REQUEST_ORIGIN
 
 log = logging.getLogger(__name__)
 
+_PUBLIC: Final = Permission.NOTHING
 _ANY_PATH: Final = "/{unrouted:(?s:.*)}"
 
 
@@ -37,8 +39,14 @@ class ApiMiddleware:
         self._mirror = services.mirror
         self._callers = callers
         self._write_checks = [one.check_write for one in hooks]
-        self._origin_guard = OriginGuard(services.settings)
         self._node = services.settings().node_name
+        self._use_settings(services.settings())
+
+    def _use_settings(self, settings: Settings) -> None:
+        """Derive what every request needs from the settings, which a reload may replace."""
+        self._settings = settings
+        self._origin_guard = OriginGuard(settings)
+        self._requires_authentication = settings.requires_authentication
 
     def wrap_routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
         """Return the wrapped routes, followed by a route for all other requests."""
@@ -63,30 +71,34 @@ class ApiMiddleware:
         headers["X-Whom"] = self._node
         if (since := self._services.stale_since()) is not None:
             headers["X-Stale-Since"] = format_rfc3339(since)
-        if self._services.settings().cors_origin:
+        if self._settings.cors_origin:
             headers.extend(self._origin_guard.cors_headers(request))  # keeps an existing Vary header
 
     def _wrap(self, handler: Handler) -> Handler:
-        no_permission = Permission.NOTHING  # Python 3.11 is slow to look up members of enumerations.
-
         @functools.wraps(handler)
         async def serve(request: web.Request) -> web.StreamResponse:
             settings = self._services.settings()
+            if settings is not self._settings:
+                self._use_settings(settings)
             REQUEST_ORIGIN.set(client_address(request, settings))
-            if (rejection := await self._origin_guard.find_rejection(request, settings)) is not None:
+            headers = request.headers
+            # Most requests come from programs, not from browsers, and name a host that was accepted before.
+            is_browser = "origin" in headers or "sec-fetch-site" in headers
+            needs_check = is_browser or not self._origin_guard.own_hosts.get(headers.get("host", ""))
+            if needs_check and (rejection := await self._origin_guard.find_rejection(request)) is not None:
                 response: web.StreamResponse = rejection.response()
             else:
                 try:
-                    permission = required_permission(request) if settings.requires_authentication else no_permission
-                    sender = ANONYMOUS_CALLER if permission is no_permission else self._callers.authenticate(request)
+                    permission = required_permission(request) if self._requires_authentication else _PUBLIC
+                    sender = ANONYMOUS_CALLER if permission is _PUBLIC else self._callers.authenticate(request)
                     request[CALLER] = sender
-                    if request.match_info.get("job") in self._mirror.hash_ids:
+                    if self._mirror.hash_ids and request.match_info.get("job") in self._mirror.hash_ids:
                         _use_current_name(request, self._mirror)
                     if sender is not ANONYMOUS_CALLER:
                         check_access(request, permission, self._mirror)
                     if request.method not in SAFE_METHODS:
-                        for guard in self._write_checks:
-                            guard(request)
+                        for check in self._write_checks:
+                            check(request)
                     response = await handler(request)
                 except Exception as error:  # noqa: BLE001 - `_to_problem` logs unexpected errors
                     response = self._to_problem(request, error).response()

@@ -7,7 +7,7 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -57,30 +57,26 @@ _EXPOSED_HEADERS: Final = (
 class OriginGuard:
     """Accepts or rejects requests by their Host and Origin headers, and implements CORS."""
 
-    def __init__(self, settings: Callable[[], Settings]) -> None:
+    def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._cached_settings: Settings | None = None
-        self._own_hosts: dict[str, bool] = {}
+        self.own_hosts: dict[str, bool] = {}
+        """Caches for each Host header whether it means this node."""
         self._machine_lookup: asyncio.Task[frozenset[str]] | None = None
 
-    async def find_rejection(self, request: Request, settings: Settings) -> HttpError | None:
+    async def find_rejection(self, request: Request) -> HttpError | None:
         """Return the error with which to reject the request, or None to accept it. Pings (reports of external runs) are
         always accepted: other sites can't guess their paths, and their senders may use any name for this server."""
-        if settings is not self._cached_settings:
-            self._cached_settings = settings
-            self._own_hosts = {}
-            self._machine_lookup = None
+        settings = self._settings
         headers = request.headers
         host = headers.get("Host", "")  # browsers always send one
-        if host and not self._own_hosts.get(host):
+        if host and not self.own_hosts.get(host):
             # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
             # here has no token and no cookie, but a proxy may sign it in.
             needs_secret = settings.requires_authentication and not is_from_networks(request, settings.auth_proxy_from)
             if not (needs_secret or request.secure or is_ping(request) or await self._is_own_host(host, settings)):
-                fix = (
-                    f"start the server with --public-url http://{host[:100]}, or with tokens; otherwise use its address"
-                )
-                return HttpError(421, f"this node does not serve the host {host[:100]!r}: if that name is yours, {fix}")
+                name = host[:100]
+                fix = f"start the server with --public-url http://{name}, or with tokens; otherwise use its address"
+                return HttpError(421, f"this node does not serve the host {name!r}: if that name is yours, {fix}")
         origin = headers.get("Origin")
         if origin is not None:
             if not (is_own_page(request, settings) or self.is_cors_origin(origin) or is_ping(request)):
@@ -91,7 +87,7 @@ class OriginGuard:
 
     def is_cors_origin(self, origin: str | None) -> bool:
         """Whether `--cors-origin` allows pages of this origin to use the API."""
-        allowed = self._settings().cors_origin
+        allowed = self._settings.cors_origin
         return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
 
     def cors_headers(self, request: Request) -> Mapping[str, str]:
@@ -99,11 +95,8 @@ class OriginGuard:
         origin = request.headers.get("Origin")
         if origin is None or not self.is_cors_origin(origin):
             return {"Vary": "Origin"}
-        return {
-            "Vary": "Origin",
-            "Access-Control-Allow-Origin": origin,
-            "Access-Control-Expose-Headers": _EXPOSED_HEADERS,
-        }
+        cors = {"Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED_HEADERS}
+        return {"Vary": "Origin", **cors}
 
     def preflight(self, request: Request) -> Response | None:
         """Return the response to a CORS preflight request; None for other requests and origins that are not allowed."""
@@ -113,12 +106,12 @@ class OriginGuard:
         return Response(status=204, headers=_PREFLIGHT_HEADERS) if is_allowed else None
 
     async def _is_own_host(self, host: str, settings: Settings) -> bool:
-        known = self._own_hosts.get(host)
+        known = self.own_hosts.get(host)
         if known is None:
             known = is_node_host(host, settings) or await self._is_machine_name(host)
             # Clients choose the Host header, so the cache must be limited.
-            if len(self._own_hosts) < 1000:
-                self._own_hosts[host] = known
+            if len(self.own_hosts) < 1000:
+                self.own_hosts[host] = known
         return known
 
     async def _is_machine_name(self, host: str) -> bool:

@@ -235,11 +235,12 @@ class VisibilityCache:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
         self._by_access: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
+        self._unrestricted = Visibility(mirror, FULL_ACCESS)
         mirror.subscribe(self._on_change, mirror.keys.job)
 
     def get(self, request: web.Request) -> Visibility:
         access = request[CALLER].access
-        visibility = self._by_access.get(access)
+        visibility = self._unrestricted if access is FULL_ACCESS else self._by_access.get(access)
         if visibility is None:
             visibility = self._by_access[access] = Visibility(self._mirror, access)
         return visibility

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import NamedTuple, Protocol
 
 from aiohttp.web import Request
@@ -189,8 +189,7 @@ class ApiContext:
     def usable_secrets(self, request: Request, permission: Permission = Permission.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
         the secrets that they could use if they were an editor."""
-        allows = caller(request).access.allows
-        return frozenset(name for name in self.services.mirror.secrets if allows(permission, name))
+        return frozenset(filter(partial(caller(request).access.allows, permission), self.services.mirror.secrets))
 
     @property
     def exclusions(self) -> Exclusions:

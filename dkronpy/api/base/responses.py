@@ -22,6 +22,7 @@ from dkronpy.storage.store.contract import CommitTooLargeError, OutcomeUnknownEr
 encode: Final = msgspec.json.Encoder().encode
 _JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
 _Value = TypeVar("_Value")
+FieldErrors = Sequence[tuple[str, str]]
 _Headers = Mapping[str, str] | None
 
 
@@ -76,9 +77,7 @@ class ProblemSchema(msgspec.Struct, frozen=True):
 class HttpError(Exception):
     """Raised to respond with an error. `errors` holds (field, message) pairs."""
 
-    def __init__(
-        self, status: int, detail: str, errors: Sequence[tuple[str, str]] = (), headers: _Headers = None
-    ) -> None:
+    def __init__(self, status: int, detail: str, errors: FieldErrors = (), headers: _Headers = None) -> None:
         super().__init__(detail)
         self.status = status
         self.detail = detail

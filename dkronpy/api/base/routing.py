@@ -11,11 +11,13 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, ClassVar, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
 
+import msgspec
 from aiohttp import web
 from aiohttp.typedefs import Handler
+from msgspec.structs import replace
 
 from dkronpy.api.base.access import requires
 from dkronpy.api.base.context import ApiContext, ContextUser
@@ -98,14 +100,15 @@ def inspect_arguments(target: Callable[..., object], path: str = "") -> Iterator
         value_type, *annotations = parts
         notes: dict[type, Any] = {type(note): note for note in annotations}
         key: str = next(placeholders, "") if InPath in notes else notes.get(Alias, Alias(name)).name
-        if key:  # A handler with several routes may have an argument that only some of its paths fill.
+        if key:  # A handler with several routes may have a last argument that only some of its paths fill.
             source = notes.get(InPath) or notes.get(InQuery) or notes.get(InBody)
             text: str = notes.get(Doc, Doc("")).text
             yield HandlerArgument(name, key, value_type, source, text, parameter.default, hint is not hints[name])
 
 
 def _read_query(key: str, source: InQuery, default: object, request: web.Request) -> object:
-    if (value := source.get(request, key)) is None:
+    # Most requests have no query, and aiohttp would build an empty one.
+    if "?" not in request.raw_path or (value := source.get(request, key)) is None:
         return default
     return value if source.parse is None else parse_field(key, source.parse, value)
 
@@ -146,16 +149,16 @@ class Resource:
     def _bind(self, handler: Callable[..., Awaitable[object]], path: str, status: int) -> Handler:
         """Return an aiohttp handler that reads the arguments, calls `handler` and encodes its result."""
 
-        readers: list[tuple[str, _Reader, bool]] | None = None
+        readers: list[tuple[_Reader, bool]] | None = None
 
         async def serve(request: web.Request) -> web.StreamResponse:
             nonlocal readers
             if readers is None:  # The first request inspects the signature, so that a server starts faster.
-                readers = [(one.name, self._make_reader(one), one.is_async) for one in inspect_arguments(handler, path)]
-            arguments: dict[str, object] = {}
-            for name, read, is_async in readers:
-                arguments[name] = await read(request) if is_async else read(request)
-            result: Any = await handler(self, request, **arguments)
+                readers = [(self._make_reader(one), one.is_async) for one in inspect_arguments(handler, path)]
+            arguments: list[object] = [self, request]
+            for read, is_async in readers:
+                arguments.append(await read(request) if is_async else read(request))
+            result: Any = await handler(*arguments)
             if web.StreamResponse in type(result).__mro__:  # `isinstance` is slow with this abstract base class.
                 return result
             return web.Response(status=204) if result is None else respond(request, result, status=status)
@@ -174,26 +177,25 @@ class Resource:
                     return lambda request: request.match_info[key]
                 return lambda request: load(self._context, request, request.match_info[key])
             case InQuery():
-                default = argument.fallback
-                # Most requests have no query, and aiohttp would build an empty one.
-                return lambda request: (
-                    _read_query(key, source, default, request) if "?" in request.raw_path else default
-                )
+                return partial(_read_query, key, source, argument.fallback)
             case InBody():
                 return partial(_read_document, argument.value_type, source) if source.schema is None else source.read
             case None:
                 return self._make_struct_reader(argument.value_type)
 
-    def _make_struct_reader(self, struct: Callable[..., object]) -> _Reader:
+    def _make_struct_reader(self, struct: Callable[..., msgspec.Struct]) -> _Reader:
         fields = list(inspect_arguments(struct))
         defaults = {each.name: each.fallback for each in fields if each.source is not None and not each.deferred}
         readers = [(each.name, each.key, self._make_reader(each)) for each in fields]
+        template = struct(**{each.name: defaults.get(each.name) for each in fields})
+
+        @lru_cache  # A request uses few of a struct's many filters, so the others are not even read.
+        def select_readers(*keys: str) -> list[tuple[str, _Reader]]:
+            given = {key.partition("[")[0] for key in keys}
+            return [(name, read) for name, key, read in readers if key in given or name not in defaults]
 
         def read_struct(request: web.Request) -> object:
-            # A request uses few of a struct's many filters, so the others are not even read.
-            given = {key.partition("[")[0] for key in request.query}
-            values = {name: read(request) for name, key, read in readers if key in given or name not in defaults}
-            return struct(**defaults | values)
+            return replace(template, **{name: read(request) for name, read in select_readers(*request.query)})
 
         return read_struct
 

@@ -272,7 +272,7 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     """The nodes that had this attempt before and could not start it, in that order."""
     env: dict[str, str]
     concurrency_group: str
-    """The concurrency group in which the run holds a place."""
+    """The concurrency group in which the run holds a slot."""
     parents: list[ParentRunSchema]
     """The parents' runs that started it."""
     delay_seconds: float | None
@@ -293,9 +293,7 @@ ExecutionRecord = Annotated[ExecutionSchema, msgspec.Meta(title="ExecutionRecord
 """An execution without `output` and `output_truncated`."""
 
 
-def describe_execution(
-    execution: Execution, output: StoredOutput | None, *, with_output: bool = True
-) -> ExecutionSchema:
+def describe_execution(execution: Execution, output: StoredOutput | None, with_output: bool = True) -> ExecutionSchema:
     """Return an execution for a response, with this part of its `output`, which is None if nothing is stored."""
     origin = execution.origin or _NO_ORIGIN
     obstacle = execution.obstacle
@@ -392,7 +390,7 @@ class ToldReceiverSchema(msgspec.Struct, frozen=True):
 
 
 class ToldSchema(msgspec.Struct, frozen=True):
-    """Who was told that a run went wrong or that the job is blocked, and why the others were not."""
+    """Who was notified that a run went wrong or that the job is blocked, and why the others were not."""
 
     at: Timestamp
     """When the run was due, or since when the job is blocked."""
@@ -425,7 +423,7 @@ class MemberSchema(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     drained: DrainSchema | None
     """When and by whom it was drained; null if it is not drained."""
     limits: NodeLimitsSchema | None
-    """What its settings let run there; null if it has no limits, or is too old to tell them."""
+    """What the node's settings allow to run there; null if it has no limits, or is too old to report them."""
 
 
 class NodeLimitsSchema(msgspec.Struct, frozen=True, gc=False):

@@ -80,11 +80,8 @@ class NodeRoutes(ContextResource, tag="cluster"):
 
         limit: The most jobs to list."""
         candidates = self._undrained([member])
-        fitting = [
-            stored.value.name
-            async for stored in cooperatively(self._context.jobs(request))
-            if matching_node_names(stored.value.tags, capable_members(stored.value, candidates))
-        ]
+        jobs = cooperatively(stored.value for stored in self._context.jobs(request))
+        fitting = [job.name async for job in jobs if matching_node_names(job.tags, capable_members(job, candidates))]
         (node,) = self._describe_nodes([member], self._visibility_of(request))
         return NodeWithJobsSchema(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
 

@@ -12,23 +12,13 @@ import msgspec
 from aiohttp.web import Request, Response
 
 from dkronpy import __version__
+from dkronpy.api.base import responses
 from dkronpy.api.base.access import ANONYMOUS_CALLER, author_of, caller
 from dkronpy.api.base.context import ClusterKeyring
 from dkronpy.api.base.describe import STRING, Doc, JsonObject, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.requests import accepts_html, read_json_object, redirect_to_dashboard
-from dkronpy.api.base.responses import (
-    CountedList,
-    HttpError,
-    JsonResponse,
-    ProblemResponse,
-    invalid,
-    parse_field,
-    respond,
-    respond_counted,
-    retry_later,
-)
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import MemberSchema, Timestamp, describe_member, one_of, time_or_null
 from dkronpy.api.jobs.validation import find_outdated_servers
@@ -103,7 +93,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         """A summary of the node. Browsers, which accept `text/html`, are redirected to the dashboard."""
         if accepts_html(request):
             return redirect_to_dashboard(request)
-        return respond(request, await self.index(request), headers={"Vary": "Accept"})
+        return responses.respond(request, await self.index(request), headers={"Vary": "Accept"})
 
     @route("GET /v1", Permission.SIGN_IN)
     @route("GET /v1/", Permission.SIGN_IN, operation_id="indexWithSlash")
@@ -164,22 +154,24 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         for member in self._cluster.members():
             if member.name == name:
                 return self._describe(member)
-        raise retry_later("there is currently no leader: try again")
+        raise responses.retry_later("there is currently no leader: try again")
 
     @route("GET /v1/isleader", Permission.SIGN_IN, responses={404: Literal["I am a follower"]})
-    async def is_leader(self, request: Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
+    async def is_leader(self, request: Request) -> responses.JsonResponse[Annotated[str, one_of("I am a leader")]]:
         """Whether this node is the leader.
 
         200: This node is the leader.
         404: This node is a follower."""
         if self._cluster.is_leader():
-            return respond(request, "I am a leader")
-        return respond(request, "I am a follower", status=404)
+            return responses.respond(request, "I am a leader")
+        return responses.respond(request, "I am a follower", status=404)
 
     @route("GET /v1/members", Permission.SIGN_IN)
-    async def members(self, request: Request) -> CountedList[MemberSchema]:
+    async def members(self, request: Request) -> responses.CountedList[MemberSchema]:
         """All known nodes."""
-        return respond_counted(request, [self._describe(member) for member in self._context.scope(request).members])
+        return responses.respond_counted(
+            request, [self._describe(member) for member in self._context.scope(request).members]
+        )
 
     @route("GET /v1/raft/peers", Permission.SIGN_IN)
     async def peers(self, request: Request) -> list[PeerSchema]:
@@ -206,12 +198,14 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         409: The node is not running, or does not answer."""
         own = member.name == self._settings().node_name
         if not (own or (member.is_alive and "rpc_addr" in member.tags)):
-            raise HttpError(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
+            raise responses.HttpError(
+                409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove"
+            )
         try:
             await (self._cluster.leave() if own else self._cluster.dismiss(member))
         except ConnectionError as error:
             detail = f"{member.name} has not agreed to leave ({error}): stop its agent with TERM"
-            raise HttpError(409, detail) from error
+            raise responses.HttpError(409, detail) from error
         self._auditor.record(author_of(request), AuditAction.LEFT, ObjectKind.NODE, member.name)
         return self._describe(member)
 
@@ -254,14 +248,14 @@ class KeyReportSchema(msgspec.Struct, frozen=True):
 
 async def _read_key(request: Request) -> bytes:
     text = (await read_json_object(request)).get("key")
-    if not (isinstance(text, str) and (key := parse_field("key", parse_key, text))):
-        raise invalid("key", "must be a key in base64, as dkron keygen prints it")
+    if not (isinstance(text, str) and (key := responses.parse_field("key", parse_key, text))):
+        raise responses.invalid("key", "must be a key in base64, as dkron keygen prints it")
     return key
 
 
 _KEY_SCHEMA: Final = {**STRING, "description": "Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it."}
 _KeyBody = DeferredBody[Annotated[bytes, InBody(object_of("key", key=_KEY_SCHEMA), _read_key, required=True)]]
-_NO_KEYRING: Final = {409: Annotated[ProblemResponse, Doc("Gossip is not encrypted in this cluster.")]}
+_NO_KEYRING: Final = {409: Annotated[responses.ProblemResponse, Doc("Gossip is not encrypted in this cluster.")]}
 
 
 class KeyringRoutes(ContextResource, tag="cluster"):
@@ -302,7 +296,9 @@ class KeyringRoutes(ContextResource, tag="cluster"):
     def _require_keyring(self) -> ClusterKeyring:
         keyring = self._cluster.keyring()
         if keyring is None:
-            raise HttpError(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
+            raise responses.HttpError(
+                409, "gossip is not encrypted in this cluster: start every node with the same --encrypt"
+            )
         return keyring
 
     def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportSchema:
@@ -359,7 +355,7 @@ class SettingsRoutes(ContextResource, tag="cluster"):
         if named := [name for name, text in env.items() if find_secret_names(text)]:
             raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
         if spec.timezone:
-            parse_field("timezone", get_zone, spec.timezone)
+            responses.parse_field("timezone", get_zone, spec.timezone)
             await self._catalog.zones.choose(spec.timezone, by=author_of(request))
         if not spec.timezone or ("env" in body and env != self._describe().env):
             await self._catalog.controls.put_settings(env, by=author_of(request))

@@ -35,7 +35,7 @@ class StoreMemberSchema(msgspec.Struct, frozen=True):
     problem: str
     """Why it is unavailable or unhealthy; empty if it is neither."""
     revision: int | None
-    """How many changes its etcd has. Without a majority, the server with the highest number is the best to recover."""
+    """How many changes its etcd has. Without a quorum, the server with the highest number is the best to recover."""
     decided_until: Timestamp | None
     """Its data has the leader's decisions about all fires up to this time."""
 
@@ -47,7 +47,7 @@ class ClusterStoreSchema(msgspec.Struct, frozen=True):
     members: list[StoreMemberSchema]
     """Empty for an outside store, and for a single server, which uses SQLite."""
     tolerates: int | None
-    """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
+    """How many more of the `members` may fail. Null if there are none, and negative without a quorum. Members with a
     `problem` are not counted on."""
     recoveries: int
     """How often the cluster was recovered or restored."""

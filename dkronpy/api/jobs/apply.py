@@ -24,17 +24,10 @@ from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, encode, to_problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS
+from dkronpy.api.jobs import validation
 from dkronpy.api.jobs.placement import refusal_warnings
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
-from dkronpy.api.jobs.validation import (
-    MAX_BULK_BYTES,
-    MAX_ERRORS,
-    find_warnings,
-    name_in,
-    order_in_batches,
-    validate_job,
-)
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
@@ -106,7 +99,7 @@ class _JobPlan:
 
 async def read_bulk_json(request: Request) -> Any:
     """Return the decoded body of a request that may have many jobs."""
-    return decode(await read_body(request, MAX_BULK_BYTES))
+    return decode(await read_body(request, validation.MAX_BULK_BYTES))
 
 
 BULK_SCHEMAS: Final[dict[str, JsonObject]] = {
@@ -240,13 +233,15 @@ async def validate_jobs(
     only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now = context.services.now()
     members = context.services.cluster.members
-    check = partial(validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
+    check = partial(
+        validation.validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members
+    )
     node_warnings = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}
     indexes: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
     async for index, data in cooperatively(enumerate(documents), _JOBS_PER_TURN):
-        name = name_in(data) or ""
+        name = validation.name_in(data) or ""
         if name and name in indexes:
             errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
             continue
@@ -258,11 +253,13 @@ async def validate_jobs(
             checked[name] = RequestedJob(job, stored, warnings)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
-        if len(errors) >= MAX_ERRORS:
-            raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
+        if len(errors) >= validation.MAX_ERRORS:
+            raise SpecError(
+                [*errors[: validation.MAX_ERRORS], ("", f"these are the first {validation.MAX_ERRORS} problems")]
+            )
     jobs = {name: each.job for name, each in checked.items()}
     try:
-        parts = order_in_batches(
+        parts = validation.order_in_batches(
             jobs, context.services.mirror, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent
         )
     except SpecError as error:
@@ -302,7 +299,7 @@ def _check_job(data: object, old: Job | None, check: Callable[..., Job]) -> tupl
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:
         raise SpecError(errors)
-    return job, [FieldErrorSchema(field, message) for field, message in (*tolerated, *find_warnings(job))]
+    return job, [FieldErrorSchema(field, message) for field, message in (*tolerated, *validation.find_warnings(job))]
 
 
 def _has_option(job: Job, path: str) -> bool:

@@ -107,7 +107,7 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
     cursor: Annotated[str, _CURSOR]
     """The `X-Next-Cursor` of the page before."""
     by: QueryText
-    """Only by this person or node."""
+    """Only by this user or node."""
     action: Annotated[str, choice([*map(str, AuditAction)], schema_ref("Action"))]
     kind: Annotated[str, choice([*map(str, ObjectKind)], schema_ref("ObjectKind"))]
     name: QueryText

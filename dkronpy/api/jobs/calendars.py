@@ -60,7 +60,7 @@ class CalendarEventsSchema(msgspec.Struct, frozen=True):
 
 
 class CalendarReviewSchema(msgspec.Struct, frozen=True):
-    """What the answer to a write adds to a calendar."""
+    """What the response to a write adds to a calendar."""
 
     events: CalendarEventsSchema | UnsetType
     """What its iCalendar file excludes, if it has one."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Annotated, Final
 
 import msgspec
@@ -30,7 +31,7 @@ _Runs = dict[tuple[str, int], Execution]
 
 
 class GroupUseSchema(msgspec.Struct, frozen=True):
-    """A run that holds a place or waits for one."""
+    """A run that holds a slot or waits for one."""
 
     job: str
     group: Int64
@@ -57,9 +58,9 @@ class ConcurrencyGroupSchema(msgspec.Struct, frozen=True):
     running: list[GroupUseSchema]
     waiting: list[GroupUseSchema]
     running_count: int
-    """How many runs hold a place, including those of jobs that your roles don't show."""
+    """How many runs hold a slot, including those of jobs that your roles don't show."""
     waiting_count: int
-    """How many runs wait for a place, including those of jobs that your roles don't show."""
+    """How many runs wait for a slot, including those of jobs that your roles don't show."""
 
 
 class GroupRoutes(ContextResource, tag="groups"):
@@ -72,7 +73,7 @@ class GroupRoutes(ContextResource, tag="groups"):
 
     @route("GET /v1/groups/{group}", Permission.SIGN_IN)
     async def group(self, request: Request, name: _GroupName) -> ConcurrencyGroupSchema:
-        """A concurrency group, the runs that hold its places, and those that wait."""
+        """A concurrency group, the runs that hold its slots, and the runs that wait."""
         visibility = self._visibility_of(request)
         if name not in self._visible_names(visibility):
             raise _no_group(name)
@@ -83,7 +84,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         self, request: Request, name: _GroupName, body: _GroupBody, take: TakeFlag
     ) -> JsonResponse[ConcurrencyGroupSchema]:
         """Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the
-        places that they hold.
+        slots that they hold.
 
         name: If given, the name in the path.
         200: The group, as changed.
@@ -148,12 +149,9 @@ class GroupRoutes(ContextResource, tag="groups"):
 
 
 def _describe_runs(found: _Runs, visibility: Visibility) -> list[GroupUseSchema]:
-    oldest_first = sorted(found.items(), key=lambda item: item[1].decided)
-    return [
-        GroupUseSchema(job, run, str(run), time_or_null(execution.decided))
-        for (job, run), execution in oldest_first
-        if visibility.unlimited or job in visibility.jobs
-    ]
+    oldest_first = sorted(found.values(), key=attrgetter("decided"))
+    visible = (run for run in oldest_first if visibility.unlimited or run.job in visibility.jobs)
+    return [GroupUseSchema(run.job, run.group, str(run.group), time_or_null(run.decided)) for run in visible]
 
 
 def _no_group(name: str) -> HttpError:

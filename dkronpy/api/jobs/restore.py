@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Annotated, Final, cast
+from typing import Annotated, Any, Final, cast
 
 from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
@@ -18,14 +18,7 @@ from dkronpy.api.base.query import TextFlag
 from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.jobs.validation import (
-    MAX_BULK_BYTES,
-    MAX_ERRORS,
-    has_shadow_field,
-    name_in,
-    order_in_batches,
-    validate_job,
-)
+from dkronpy.api.jobs import validation
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
@@ -48,9 +41,7 @@ log = logging.getLogger(__name__)
 class JobBackup:
     """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items."""
 
-    def __init__(
-        self, items: Iterable[object], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple
-    ) -> None:
+    def __init__(self, items: Iterable[Any], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple) -> None:
         self._members = members
         self._keep_shadow: set[str] = set()
         self.jobs: dict[str, Job] = {}
@@ -61,13 +52,13 @@ class JobBackup:
             try:
                 self._add(item, mirror)
             except (SpecError, OwnedByDirectoryError) as error:
-                self.refused.append(((name_in(item) or f"[{index}]")[:64], error))
+                self.refused.append(((validation.name_in(item) or f"[{index}]")[:64], error))
         self._batches = self._order_jobs(mirror)
 
     def _add(self, item: object, mirror: Mirror) -> None:
-        old = get_job_definition(mirror, name_in(item) or "")
+        old = get_job_definition(mirror, validation.name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        job = validate_job(item, now=0, old=old, members=self._members, restoring=True)
+        job = validation.validate_job(item, now=0, old=old, members=self._members, restoring=True)
         counters = parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
@@ -76,14 +67,14 @@ class JobBackup:
             raise OwnedByDirectoryError.job(old)
         self.jobs[job.name] = job
         self.counters[job.name] = counters
-        if not has_shadow_field(item):
+        if not validation.has_shadow_field(item):
             self._keep_shadow.add(job.name)
 
     def _order_jobs(self, mirror: Mirror) -> list[list[str]]:
         """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
         while True:
             try:
-                return order_in_batches(self.jobs, mirror)
+                return validation.order_in_batches(self.jobs, mirror)
             except SpecError as error:
                 for place, message in error.errors:
                     name, _, field = place.rpartition(".")
@@ -98,7 +89,7 @@ class JobBackup:
             if isinstance(error, SpecError):
                 errors += [(f"{name}.{field}" if field else name, message) for field, message in error.errors]
         if errors:
-            raise SpecError(errors[:MAX_ERRORS])
+            raise SpecError(errors[: validation.MAX_ERRORS])
         if self.refused:
             raise self.refused[0][1]
 
@@ -123,10 +114,10 @@ class RestoreRoutes(ContextResource, tag="jobs"):
     async def restore(self, request: web.Request, upload: _Upload, atomic: TextFlag, warnings: TextFlag) -> str:
         """Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
 
-        If no job can be stored, the answer is an error.
+        If no job can be stored, the response is an error.
 
-        atomic: If one job can't be stored, store none, and answer with an error.
-        warnings: Answer `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail
+        atomic: If one job can't be stored, store none, and respond with an error.
+        warnings: Return `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail
             for its owner.
         upload: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form
             (`multipart/form-data`).
@@ -181,7 +172,7 @@ def _format_success(name: str, lacks: Sequence[str]) -> str:
 
 async def _read_upload(request: web.Request) -> bytes:
     """Return the uploaded backup: the field `file` of a form, or the whole body. Raises HttpError 400 or 413."""
-    request = request.clone(client_max_size=MAX_BULK_BYTES)
+    request = request.clone(client_max_size=validation.MAX_BULK_BYTES)
     if not request.content_type.startswith("multipart/"):
         return await read_body(request)
     try:
@@ -198,8 +189,8 @@ async def _read_part(part: BodyPartReader) -> bytes:
     read = bytearray()
     while chunk := await part.read_chunk():
         read += chunk
-        if len(read) > MAX_BULK_BYTES:
-            raise HttpError(413, f"the backup is too large: at most {MAX_BULK_BYTES} bytes are allowed")
+        if len(read) > validation.MAX_BULK_BYTES:
+            raise HttpError(413, f"the backup is too large: at most {validation.MAX_BULK_BYTES} bytes are allowed")
     return bytes(read)
 
 

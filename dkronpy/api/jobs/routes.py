@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from operator import attrgetter, itemgetter
 from typing import Annotated, Any, Final
@@ -11,6 +11,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp.web import Request, Response
 
+from dkronpy.api.base import requests
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
 from dkronpy.api.base.context import CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
@@ -18,16 +19,15 @@ from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
 from dkronpy.api.base.query import Alias, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
-from dkronpy.api.base.requests import (
-    PRECONDITIONS,
-    as_object,
-    decode_as_go,
-    etag,
-    expected_revision,
-    is_conditional,
-    read_body,
+from dkronpy.api.base.responses import (
+    CountedList,
+    FieldErrors,
+    FieldErrorSchema,
+    JsonResponse,
+    encode,
+    invalid,
+    respond_bytes,
 )
-from dkronpy.api.base.responses import CountedList, FieldErrorSchema, JsonResponse, encode, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
 from dkronpy.api.jobs.folders import JobFilters, folders_by
@@ -54,22 +54,21 @@ _RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
 _STATE_SORTS: Final = ("status", "success_count", "error_count", "last_success", "last_error")
 _SORTS: Final = ("id", "name", *_DEFINITION_SORTS, *_STATE_SORTS, "next")
-_Warnings = Sequence[tuple[str, str]]
 
 _BODY_DOC: Final = Doc(
     "The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings, "
     "strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list."
 )
-_WholeJob = Annotated[bytes, InBody(schema_ref("JobDefinition"), read_body, required=True), _BODY_DOC]
-_JobFields = Annotated[bytes, InBody(schema_ref("JobFields"), read_body, required=True), _BODY_DOC]
+_WholeJob = Annotated[bytes, InBody(schema_ref("JobDefinition"), requests.read_body, required=True), _BODY_DOC]
+_JobFields = Annotated[bytes, InBody(schema_ref("JobFields"), requests.read_body, required=True), _BODY_DOC]
 _RunOnCreate = Annotated[TextFlag, Alias("runoncreate"), Doc("Run the job as soon as it is stored.")]
 _EXTRA_FIELDS: Final = {"run": schema_ref("Run"), "warnings": schema_ref("Warnings")}
 _WRITTEN_DOC: Final = Doc("The stored job, with any warnings; with `runoncreate` also the group of its run.")
 _LOCATION: Final = HttpHeader("Location", required=True)
-_WrittenJob = Annotated[Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
+_StoredJob = Annotated[Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
 _TriggeredJob = Annotated[Response, extended_json("Job", "run", **_EXTRA_FIELDS), HttpHeader("Location")]
 _TriggerBody = Annotated[JsonObject, InBody(TriggerSpec)]
-_edit_route: Final = partial(route, permission=Permission.EDIT, errors=[409], headers=PRECONDITIONS)
+_edit_route: Final = partial(route, permission=Permission.EDIT, errors=[409], headers=requests.PRECONDITIONS)
 
 
 class _JobPage(msgspec.Struct, kw_only=True):
@@ -99,7 +98,8 @@ class JobRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/jobs/{job}", Permission.VIEW)
     async def get_job(self, request: Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
         """A job."""
-        return respond_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
+        body = self._context.job_body(request, stored)
+        return respond_bytes(request, body, headers={"ETag": requests.etag(stored.revision)})
 
     @route("GET /v1/jobs", Permission.VIEW)
     async def list_jobs(self, request: Request, read_query: Deferred[_JobListQuery]) -> CountedList[JobDocument]:
@@ -122,7 +122,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
-    async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
+    async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
         Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
@@ -130,9 +130,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
     @_edit_route("PATCH /v1/jobs", replay=_replay_write, documented=["take"])
-    async def patch_named_job(
-        self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
-    ) -> _WrittenJob:
+    async def patch_named_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Merge the body into the job that it names (RFC 7396), or create the job.
 
         201: The job is new."""
@@ -145,7 +143,7 @@ class JobRoutes(ContextResource, tag="jobs"):
     @_edit_route("PUT /v1/jobs/{job}", replay=_replay_write)
     async def replace_job(
         self, request: Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
-    ) -> _WrittenJob:
+    ) -> _StoredJob:
         """Create or replace the job. The body must not contain another name.
 
         201: The job is new."""
@@ -154,13 +152,13 @@ class JobRoutes(ContextResource, tag="jobs"):
         return await self._put(request, {**data, "name": name}, notes, status=200, take=take, run=run)
 
     @_edit_route("PATCH /v1/jobs/{job}", replay=_replay_write)
-    async def patch_job(self, request: Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
+    async def patch_job(self, request: Request, name: JobName, body: _JobFields, take: TakeFlag) -> _StoredJob:
         """Merge the body into the job (RFC 7396). null resets a field to its default."""
         return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
-    async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
+    async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _StoredJob:
         _check_same_name(data, name)
-        expect = expected_revision(request, self._context.require_job(name).revision)
+        expect = requests.expected_revision(request, self._context.require_job(name).revision)
         amended = Notes()
 
         def change(old: Job) -> Job:
@@ -176,15 +174,15 @@ class JobRoutes(ContextResource, tag="jobs"):
         Returns the deleted job."""
         stored = self._context.require_job(name)
         body = self._context.job_body(request, stored)
-        expect = expected_revision(request, stored.revision)
+        expect = requests.expected_revision(request, stored.revision)
         sees = self._visibility_of(request).sees
         await self._catalog.jobs.delete(name, by=author_of(request), expect=expect, take=take, can_see=sees)
         return respond_bytes(request, body)
 
     @_edit_route("POST /v1/jobs/{job}/toggle", replay=_replay_write)
-    async def toggle_job(self, request: Request, name: JobName) -> _WrittenJob:
+    async def toggle_job(self, request: Request, name: JobName) -> _StoredJob:
         """Disable an enabled job, or enable a disabled one."""
-        expect = expected_revision(request, self._context.require_job(name).revision)
+        expect = requests.expected_revision(request, self._context.require_job(name).revision)
 
         def toggle(job: Job) -> Job:
             return require_writable(request, job, msgspec.structs.replace(job, disabled=not job.disabled))
@@ -216,7 +214,9 @@ class JobRoutes(ContextResource, tag="jobs"):
         warnings = find_unknown_fields(TriggerSpec, data)
         return self._respond_run(request, self._mirror.jobs.get(name, stored), group, warnings)
 
-    def _respond_run(self, request: Request, stored: Versioned[Job], group: int, warnings: _Warnings = ()) -> Response:
+    def _respond_run(
+        self, request: Request, stored: Versioned[Job], group: int, warnings: FieldErrors = ()
+    ) -> Response:
         body = _extend_job_json(self._context.job_body(request, stored), group, warnings)
         return respond_bytes(request, body, headers={"Location": request.path})
 
@@ -234,7 +234,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         scope = self._context.scope_of(visibility)
         stored = visibility.jobs.get(name_in(data) or "")
-        expect = expected_revision(request, 0 if stored is None else stored.revision)
+        expect = requests.expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         if find_marker_fields(data):
             data = await self._restore_secrets(request, data)
@@ -285,19 +285,20 @@ class JobRoutes(ContextResource, tag="jobs"):
         except SpecError:
             # Programs for Dkron send no conditional requests. The dashboard and the command line do, and they get
             # errors instead of amendments.
-            if is_conditional(request):
+            if requests.is_conditional(request):
                 raise
             job = validate(data, dkron_notes=notes)
         raise_refusals(scope.refusals(old, job))
         return job, notes
 
-    def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
+    def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: FieldErrors = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
         warnings = [*warnings, *refusal_warnings(self._services)(stored.value)]
         body = _extend_job_json(self._context.job_body(request, stored), written.group, warnings)
         name = stored.value.name
-        headers = {"Location": f"/v1/jobs/{name if name.isascii() else quote(name)}", "ETag": etag(stored.revision)}
+        location = f"/v1/jobs/{name if name.isascii() else quote(name)}"
+        headers = {"Location": location, "ETag": requests.etag(stored.revision)}
         return respond_bytes(request, body, status=status, headers=headers)
 
     async def _sort_and_slice(self, jobs: list[Versioned[Job]], page: _JobPage) -> list[Versioned[Job]]:
@@ -318,7 +319,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
-def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:
+def _extend_job_json(body: bytes, group: int | None, warnings: FieldErrors) -> bytes:
     """Add the triggered run and the warnings, if there are any, to a job's cached JSON without decoding it."""
     if group is not None:
         body = b'%b,"run":%b}' % (body[:-1], encode(describe_run(group)))
@@ -329,8 +330,8 @@ def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> byt
 
 def _decode_job(raw: bytes) -> tuple[dict[str, Any], Notes]:
     """Return the JSON object in a body, and what was ignored in it. Raises HttpError 400."""
-    data, notes = decode_as_go(raw)
-    return lowercase_keys(as_object(data)), notes
+    data, notes = requests.decode_as_go(raw)
+    return lowercase_keys(requests.as_object(data)), notes
 
 
 def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Notes) -> Notes:

@@ -31,12 +31,7 @@ from dkronpy.core.planner.timing.fires import cached_next_fire, compile_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.mistakes import find_schedule_mistakes
 from dkronpy.core.schedule.zones import add_time_offsets
-from dkronpy.core.values.environment import (
-    OPTIONS_WITH_SECRETS,
-    find_env_mistakes,
-    find_secret_names,
-    parse_environment,
-)
+from dkronpy.core.values import environment
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
@@ -205,15 +200,17 @@ def find_warnings(job: Job) -> list[tuple[str, str]]:
     config = job.executor_config
     if problems := executors.config_warnings(job.executor, config):
         return [*warnings, *problems]
-    allowed = OPTIONS_WITH_SECRETS.get(job.executor, config)
-    misplaced = [option for option, text in config.items() if option not in allowed and find_secret_names(text)]
+    allowed = environment.OPTIONS_WITH_SECRETS.get(job.executor, config)
+    misplaced = [
+        option for option, text in config.items() if option not in allowed and environment.find_secret_names(text)
+    ]
     warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]
     if (executor := executors.find_executor(job.executor)) is None:
         return warnings
     types = option_types(executor)
     command = config.get("command") or ""
     if (env := config.get("env")) and types.get("env") is OptionType.MAP:
-        warnings += [("executor_config.env", message) for message in find_env_mistakes(env)]
+        warnings += [("executor_config.env", message) for message in environment.find_env_mistakes(env)]
     limit = config.get("mem_limit") if types.get("mem_limit") is OptionType.SIZE else None
     if limit and 0 < parse_bytes(limit) < MIN_MEMORY_BYTES:
         problem = f"{limit} is less than most programs need, and a run that uses more is killed"
@@ -252,7 +249,7 @@ def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
     shown = job.to_document()
     config = patch.get("executor_config")
     if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
-        env = parse_environment(job.executor_config.get("env") or "{}")
+        env = environment.parse_environment(job.executor_config.get("env") or "{}")
         shown["executor_config"] = {**job.executor_config, "env": env}
     return merge_patch(shown, patch)
 
@@ -309,11 +306,8 @@ def order_in_batches(
 
     errors: list[tuple[str, str]] = []
     dependents = Counter(parent for job in jobs.values() for parent in job.parents)
-    crowded = {
-        parent: count
-        for parent, more in dependents.items()
-        if (count := more + len(mirror.dependents.get(parent, set()) - jobs.keys())) > MAX_DEPENDENTS
-    }
+    dependents.update({parent: len(mirror.dependents.get(parent, set()) - jobs.keys()) for parent in dependents})
+    crowded = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
     try:
         layers = topological_layers({name: parents(name) for name in jobs})
         for name, job in jobs.items():

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp.web import Request
 
+from dkronpy.api.base import responses
 from dkronpy.api.base.access import Visibility, author_of
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
@@ -33,15 +34,6 @@ from dkronpy.api.base.query import (
     with_default,
 )
 from dkronpy.api.base.requests import etag
-from dkronpy.api.base.responses import (
-    CountedList,
-    HttpError,
-    JsonResponse,
-    no_execution,
-    respond,
-    respond_bytes,
-    respond_counted,
-)
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, decode_output, describe_execution, without_output
 from dkronpy.core.model.auth.roles import Permission
@@ -141,7 +133,7 @@ ExecutionId = Annotated[PathText, Doc("The execution's id, `{group}-{attempt}-{n
 MAX_RUN_ID: Final = 2**63 - 1
 RUN_NUMBER_SCHEMA: Final[JsonObject] = {"type": "integer", "format": "int64", "minimum": 1}
 _TOTAL: Final = HttpHeader("X-Total-Count", "The total number on all pages. Only in lists of a single job.")
-_ExecutionPage = Annotated[JsonResponse[list[ExecutionSchema]], _TOTAL, NEXT_CURSOR]
+_ExecutionPage = Annotated[responses.JsonResponse[list[ExecutionSchema]], _TOTAL, NEXT_CURSOR]
 
 
 class _ExecutionFilters(msgspec.Struct, kw_only=True):
@@ -214,9 +206,11 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         409: Several jobs have an execution with this id. The error names them."""
         matches = await self._executions.find(id, jobs=self._visibility_of(request).names)
         if not matches:
-            raise no_execution(id)
+            raise responses.no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
-            raise HttpError(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
+            raise responses.HttpError(
+                409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}"
+            )
         return await self._describe(request, matches[0], limit())
 
     async def _describe(self, request: Request, execution: Execution, limit: int | None) -> ExecutionSchema:
@@ -224,12 +218,12 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return result
 
     @route("GET /v1/busy", Permission.VIEW)
-    async def busy(self, request: Request) -> CountedList[ExecutionSchema]:
+    async def busy(self, request: Request) -> responses.CountedList[ExecutionSchema]:
         """The running executions in the whole cluster, oldest first."""
         sees = self._visibility_of(request).sees
         running = [run for run in self._mirror.in_flight() if run.state is not State.QUEUED and sees(run.job)]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
-        return respond_counted(request, [describe_execution(execution, None) for execution in running])
+        return responses.respond_counted(request, [describe_execution(execution, None) for execution in running])
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
     async def kill_execution(self, request: Request, name: JobName, id: ExecutionId) -> ExecutionSchema:
@@ -237,14 +231,16 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         execution. It may not have ended yet."""
         execution = await require_execution(self._context, name, id)
         if execution.state.is_final:
-            raise HttpError(409, f"the execution has already ended: {execution.state}")
+            raise responses.HttpError(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
-            raise HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
+            raise responses.HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
         await self._catalog.requests.kill(execution.key, by=author_of(request))
         return describe_execution(execution, None)
 
     @route("DELETE /v1/jobs/{job}/executions", Permission.EDIT, errors=[503, 507])
-    async def clear_executions(self, request: Request, name: JobName) -> Annotated[JsonResponse[JobDocument], ETAG]:
+    async def clear_executions(
+        self, request: Request, name: JobName
+    ) -> Annotated[responses.JsonResponse[JobDocument], ETAG]:
         """Delete the job's finished executions and set its counters to zero.
 
         200: The executions have been deleted. Returns the job.
@@ -259,7 +255,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             status = 202
         stored = self._mirror.jobs.get(name, stored)
         body = self._context.job_body(request, stored)
-        return respond_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
+        return responses.respond_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
 
     @route("GET /v1/stats", Permission.VIEW, errors=[503])
     async def stats(self, request: Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsSchema:
@@ -305,7 +301,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             headers["X-Next-Cursor"] = cursor
         tail = output_tail(filters.output_limit, filters.limit)
         items = await describe_with_output(self._context, request, executions, tail, filters.last_line)
-        return respond(request, list(map(_with_start, items)) if started else items, headers=headers)
+        return responses.respond(request, list(map(_with_start, items)) if started else items, headers=headers)
 
     def _select_jobs(self, request: Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
@@ -319,10 +315,10 @@ class ExecutionRoutes(ContextResource, tag="executions"):
 
 
 async def require_execution(context: ApiContext, job: str, id: str) -> Execution:
-    """Return a job's execution by its id or its external id. Raises HttpError 404."""
+    """Return a job's execution by its id or its external id. Raises responses.HttpError 404."""
     matches = await context.executions.find(id, job)
     if not matches:
-        raise no_execution(id, job)
+        raise responses.no_execution(id, job)
     return matches[0]
 
 

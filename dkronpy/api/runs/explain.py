@@ -10,19 +10,12 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp.web import Request
 
+from dkronpy.api.base import schemas
 from dkronpy.api.base.context import ContextUser, ExplainRequest
 from dkronpy.api.base.describe import STRING
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import (
-    ExecutionRecord,
-    Timestamp,
-    ToldSchema,
-    describe_execution,
-    time_or_null,
-    without_output,
-)
 from dkronpy.api.jobs.graph import pending_parent_runs
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.runs.executions import MAX_RUN_ID, RUN_NUMBER_SCHEMA
@@ -71,7 +64,7 @@ _Verdict = Annotated[FireVerdict, msgspec.Meta(title="Verdict")]
 class NearbyFireSchema(msgspec.Struct, frozen=True):
     """A fire or run near the explained time, and what became of it."""
 
-    at: Timestamp
+    at: schemas.Timestamp
     """The value for the parameter `at` that explains this fire or run."""
     verdict: _Verdict
     state: State | None
@@ -83,26 +76,26 @@ class ExplanationSchema(msgspec.Struct, frozen=True):
     """Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`."""
 
     job: str
-    at: Timestamp
+    at: schemas.Timestamp
     verdict: _Verdict
     explanation: str
     """The verdict and its reasons in plain English."""
-    fire_time: Timestamp | None
+    fire_time: schemas.Timestamp | None
     """The explained fire."""
-    next: Timestamp | None
+    next: schemas.Timestamp | None
     """The fire after `at`, by the definition of that time."""
     definition: dict[str, Any] | None
     """The job's definition at that time."""
-    definition_since: Timestamp | None
+    definition_since: schemas.Timestamp | None
     definition_by: str | None
-    executions: list[ExecutionRecord]
+    executions: list[schemas.ExecutionRecord]
     state: State | None
     """The state of the run, the worst one if its executions differ; null if there is none."""
     before: list[NearbyFireSchema]
     """The fires and runs before that time, newest first."""
     after: list[NearbyFireSchema]
     """The fires and runs after that time, oldest first."""
-    told: ToldSchema | None
+    told: schemas.ToldSchema | None
     """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is known."""
 
 
@@ -142,7 +135,7 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         if not run and query.at is not None and moment.executions:
             run = moment.run[0].group
         failure = ExplainRequest(visibility, job, edits, run, None if query.at is None else moment.end - 1, now, show)
-        records = [describe_execution(execution, None, with_output=False) for execution in moment.executions]
+        records = [schemas.describe_execution(execution, None, with_output=False) for execution in moment.executions]
         following = None
         if moment.job is not None and (schedule := moment.schedule) is not None:
             following = self._context.exclusions.next_fire(moment.job, schedule, at)
@@ -151,19 +144,21 @@ class ExplainRoutes(ContextResource, tag="schedules"):
             at=format_rfc3339(at),
             verdict=explanation.verdict,
             explanation=words,
-            fire_time=time_or_null(due),
-            next=time_or_null(following),
+            fire_time=schemas.time_or_null(due),
+            next=schemas.time_or_null(following),
             definition=None if moment.job is None else moment.job.to_document(),
             definition_since=None if moment.edit is None else format_rfc3339(moment.edit.since),
             definition_by=None if moment.edit is None else moment.edit.by,
-            executions=records if visibility.allows(Permission.OUTPUT, job.name) else [*map(without_output, records)],
+            executions=records
+            if visibility.allows(Permission.OUTPUT, job.name)
+            else [*map(schemas.without_output, records)],
             state=_worst_state(moment.run) if moment.executions else None,
             before=await explainer.list_before(moment, query.around) if query.around else [],
             after=await explainer.list_after(moment, query.around) if query.around else [],
             told=await self._explain_notifications(failure),
         )
 
-    async def _explain_notifications(self, query: ExplainRequest) -> ToldSchema | None:
+    async def _explain_notifications(self, query: ExplainRequest) -> schemas.ToldSchema | None:
         for hooks in self._context.hooks:
             if (explanation := await hooks.explain_notifications(self._context, query)) is not None:
                 return explanation

@@ -79,7 +79,7 @@ class ExternalRunRoutes(ContextResource, tag="executions"):
     ) -> RecordedSchema:
         """Store part of the output of a run that was reported, or will be.
 
-        offset: The place of the body's first byte in the output.
+        offset: The position of the body's first byte in the output.
         data: The bytes, at most 16 MiB. Sending them again changes nothing.
         200: The report is stored. `execution` is the id of the run's execution."""
         return _describe_execution(await self._catalog.external_runs.put_output(name, id, offset, data))

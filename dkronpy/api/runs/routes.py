@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Sequence
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -153,12 +153,12 @@ class TriggerRoutes(ContextResource, tag="jobs"):
             raise HttpError(409, "the run started before it could be cancelled: see the job's executions")
         return respond(request, body)
 
-    def _list(self, request: Request, names: Iterable[str]) -> CountedList[TriggerSchema]:
-        jobs = {name: self._mirror.jobs[name].value for name in names}
+    def _list(self, request: Request, names: Container[str]) -> CountedList[TriggerSchema]:
         waiting = [
             _describe_trigger(name, group, stored.value)
             for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
-            if name in jobs and stored.value.since >= jobs[name].created
+            # An older trigger belongs to a deleted job of the same name.
+            if name in names and stored.value.requested_at >= self._mirror.jobs[name].value.created
         ]
         return respond_counted(request, waiting)
 

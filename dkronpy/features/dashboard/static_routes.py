@@ -59,11 +59,8 @@ class StaticFiles:
     """The files in `folder`, and the page that loads them."""
 
     def __init__(self, folder: Path) -> None:
-        bodies = {
-            path.relative_to(folder).as_posix(): path.read_bytes()
-            for path in sorted(folder.rglob("*"))
-            if path.suffix in _MEDIA_TYPES and path.is_file()
-        }
+        paths = sorted(path for path in folder.rglob("*") if path.suffix in _MEDIA_TYPES and path.is_file())
+        bodies = {path.relative_to(folder).as_posix(): path.read_bytes() for path in paths}
         page = bodies.pop("index.html")
         frame = b"".join(bodies.pop(path) for path in _FRAME_STYLES)
         styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])

@@ -30,15 +30,7 @@ from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_duration_with_unit
-from dkronpy.features.drill.model import (
-    POST_RETURN_WATCH_NS,
-    SETTLE_TIMEOUT_NS,
-    DrillFault,
-    DrillServerStatus,
-    FaultInjection,
-    build_probe_job,
-    injection_of,
-)
+from dkronpy.features.drill import model
 from dkronpy.features.drill.verdict import DrillEvidence, FireAnomaly, FireFinding, find_anomalies, longest_gap
 from dkronpy.storage.catalog.writing import EditConflictError
 from dkronpy.storage.history.contract import ExecutionQuery
@@ -51,14 +43,14 @@ DEFAULT_FREEZE_NS: Final = 10 * SECOND
 MAX_FREEZE_NS: Final = 30 * SECOND
 """The watchdog of systemd and the probes of Kubernetes restart an agent that has hung for a minute."""
 _FIELDS: Final[dict[str, JsonObject]] = {
-    "fault": schema_ref("DrillFault"),
+    "fault": schema_ref("model.DrillFault"),
     "duration": NULLABLE_STRING,
     "node": NULLABLE_STRING,
     "dry_run": {"type": "boolean", "nullable": True},
 }
 _MAX_LOST_EXECUTIONS: Final = 10_000
 
-_Fault = Annotated[DrillFault, msgspec.Meta(title="DrillFault")]
+_Fault = Annotated[model.DrillFault, msgspec.Meta(title="model.DrillFault")]
 _DrillBody = Annotated[JsonObject, InBody(object_of("fault", **_FIELDS), required=True, strict=True)]
 
 
@@ -129,7 +121,7 @@ class DrillResultSchema(msgspec.Struct, frozen=True):
 
 @dataclass(eq=False, repr=False)
 class DrillRoutes(ContextResource, tag="cluster"):
-    _ask_server: Callable[[Member, FaultInjection | None], Awaitable[DrillServerStatus]]
+    _ask_server: Callable[[Member, model.FaultInjection | None], Awaitable[model.DrillServerStatus]]
     """Returns a server's status, and tells it to inject the fault, if one is given. Raises ConnectionError."""
 
     def _servers(self) -> dict[str, Member]:
@@ -137,16 +129,18 @@ class DrillRoutes(ContextResource, tag="cluster"):
         members = sorted(self._cluster.members(), key=lambda member: member.name)
         return {m.name: m for m in members if m.is_server and m.status in EXPECTED_STATUSES}
 
-    async def _poll_server(self, server: Member, injection: FaultInjection | None = None) -> DrillServerStatus:
+    async def _poll_server(
+        self, server: Member, injection: model.FaultInjection | None = None
+    ) -> model.DrillServerStatus:
         """Return a server's status. A server that does not respond gets a status with that problem."""
         if not server.is_alive:
-            return DrillServerStatus(0, ("it is not alive",))
+            return model.DrillServerStatus(0, ("it is not alive",))
         try:
             return await self._ask_server(server, injection)
         except ConnectionError as error:
-            return DrillServerStatus(0, (f"it can't be asked: {error}",))
+            return model.DrillServerStatus(0, (f"it can't be asked: {error}",))
 
-    async def _poll_servers(self, servers: Mapping[str, Member]) -> dict[str, DrillServerStatus]:
+    async def _poll_servers(self, servers: Mapping[str, Member]) -> dict[str, model.DrillServerStatus]:
         return dict(zip(servers, await asyncio.gather(*map(self._poll_server, servers.values())), strict=True))
 
     # ---- the beginning
@@ -169,7 +163,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
         if expected_leader and expected_leader != leader:
             raise HttpError(409, f"{leader} leads now, not {expected_leader[:200]}: begin the drill again")
         now = self._now()
-        injection = FaultInjection(fault, leader, epoch, now - now % SECOND + FAULT_DELAY_NS, frozen)
+        injection = model.FaultInjection(fault, leader, epoch, now - now % SECOND + FAULT_DELAY_NS, frozen)
         no_probe = self._find_probe_obstacle(injection, statuses)
         if not dry_run:
             await self._schedule_fault(servers[leader], injection, author_of(request), probing=not no_probe)
@@ -185,11 +179,11 @@ class DrillRoutes(ContextResource, tag="cluster"):
             no_probe=no_probe,
         )
 
-    def _require_ready_leader(self, statuses: Mapping[str, DrillServerStatus]) -> tuple[str, int]:
+    def _require_ready_leader(self, statuses: Mapping[str, model.DrillServerStatus]) -> tuple[str, int]:
         """Return the leader and its epoch. Raises HttpError 409 if the cluster is not ready for a drill."""
         leader = self._cluster.leader()
         if (probe := self._mirror.jobs.get(DRILL_JOB_NAME)) is not None:
-            if injection_of(probe.value) is None:
+            if model.injection_of(probe.value) is None:
                 raise HttpError(409, f"a drill needs the name of the job {DRILL_JOB_NAME}: give that job another name")
             fix = f"wait for it, or end it by deleting the job {DRILL_JOB_NAME}"
             raise HttpError(409, f"another drill is under way: {fix}")
@@ -206,19 +200,23 @@ class DrillRoutes(ContextResource, tag="cluster"):
             raise HttpError(409, f"the agent of {leader} {problem}: start it under an init such as tini")
         return leader, self._mirror.epoch.value.epoch
 
-    def _find_probe_obstacle(self, injection: FaultInjection, statuses: Mapping[str, DrillServerStatus]) -> str:
+    def _find_probe_obstacle(
+        self, injection: model.FaultInjection, statuses: Mapping[str, model.DrillServerStatus]
+    ) -> str:
         """Return why the probe can't run throughout the drill; "" if it can."""
         usable = {name: status for name, status in statuses.items() if name not in self._mirror.drains}
         if not usable.keys() - {injection.node}:
             return "the other servers are drained"
-        if excluded := self._context.exclusions.find(build_probe_job(injection, disabled=False), injection.at):
+        if excluded := self._context.exclusions.find(model.build_probe_job(injection, disabled=False), injection.at):
             return f"{excluded.description} excludes all jobs now"
         return next((f"on {name}, {one.no_probe}" for name, one in usable.items() if one.no_probe), "")
 
-    async def _schedule_fault(self, leader: Member, injection: FaultInjection, author: str, *, probing: bool) -> None:
+    async def _schedule_fault(
+        self, leader: Member, injection: model.FaultInjection, author: str, *, probing: bool
+    ) -> None:
         """Create the probe, and tell the leader when to inject the fault. Raises HttpError and StoreError."""
         try:
-            await self._catalog.jobs.put(build_probe_job(injection, disabled=not probing), by=author, expect=0)
+            await self._catalog.jobs.put(model.build_probe_job(injection, disabled=not probing), by=author, expect=0)
         except EditConflictError:
             raise HttpError(409, "another drill has just begun: wait for it") from None
         duration = f" for {format_duration(injection.frozen)}" if injection.frozen else ""
@@ -237,17 +235,19 @@ class DrillRoutes(ContextResource, tag="cluster"):
         204: It is not over yet. Ask again."""
         probe = self._mirror.jobs.get(DRILL_JOB_NAME)
         now = self._now()
-        if probe is None or (injection := injection_of(probe.value)) is None:
+        if probe is None or (injection := model.injection_of(probe.value)) is None:
             raise HttpError(404, "no drill is under way")
         if now < injection.at + injection.frozen:
             return None
         statuses = await self._poll_servers(self._servers())
-        target = statuses.get(injection.node, DrillServerStatus(0))
+        target = statuses.get(injection.node, model.DrillServerStatus(0))
         if target.spared:
             raise HttpError(409, f"the drill was called off, and {injection.node} is unharmed: {target.spared}")
         is_back = target.awake > injection.at and not target.faults
         since = probe.value.created
-        until = min(target.awake + POST_RETURN_WATCH_NS, injection.latest_end) if is_back else injection.latest_end
+        until = (
+            min(target.awake + model.POST_RETURN_WATCH_NS, injection.latest_end) if is_back else injection.latest_end
+        )
         if now < until:
             return None
 
@@ -255,7 +255,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
         probe_starts = [(fire, name) for name, one in statuses.items() for fire in one.ledger if since < fire <= until]
         jobs = await self._collect_evidence(since, until, executions, probe_starts)
         findings = [finding async for evidence in cooperatively(jobs) for finding in find_anomalies(evidence)]
-        if now < until + SETTLE_TIMEOUT_NS and any(finding.may_still_start for finding in findings):
+        if now < until + model.SETTLE_TIMEOUT_NS and any(finding.may_still_start for finding in findings):
             return None
         findings += await self._find_lost_runs(injection)
         starts = (execution.started for execution in executions if execution.started is not None)
@@ -302,7 +302,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
             if self._context.exclusions.find(job, fire) is None:
                 yield fire
 
-    async def _find_lost_runs(self, injection: FaultInjection) -> list[FireFinding]:
+    async def _find_lost_runs(self, injection: model.FaultInjection) -> list[FireFinding]:
         """Return the runs that were lost since the fault, however long before it they began."""
         lost, _ = await self._executions.newest(ExecutionQuery(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS)
         return [
@@ -312,13 +312,13 @@ class DrillRoutes(ContextResource, tag="cluster"):
         ]
 
 
-def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str, bool]:
+def _parse_request(body: Mapping[str, Any]) -> tuple[model.DrillFault, DurationNs, str, bool]:
     """Return the fault, how long it lasts, the expected leader, and whether it is a dry run. Unknown fields are errors,
     because a misspelt `dry_run` would kill a server. Raises SpecError."""
     errors = [(name[:80], f"unknown field; there are {', '.join(_FIELDS)}") for name in body if name not in _FIELDS]
     fault, duration, node, dry_run = map(body.get, _FIELDS)
-    frozen = DEFAULT_FREEZE_NS if fault == DrillFault.FREEZE else 0
-    if fault not in [*DrillFault]:
+    frozen = DEFAULT_FREEZE_NS if fault == model.DrillFault.FREEZE else 0
+    if fault not in [*model.DrillFault]:
         errors.append(("fault", "must be kill or freeze"))
     elif duration is not None:
         try:
@@ -334,7 +334,7 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str
         errors.append(("dry_run", "must be true or false"))
     if errors:
         raise SpecError(errors)
-    return DrillFault(fault), frozen, node or "", bool(dry_run)
+    return model.DrillFault(fault), frozen, node or "", bool(dry_run)
 
 
 def _group_by_job(findings: Iterable[FireFinding]) -> list[DrillFindingSchema]:

@@ -41,7 +41,7 @@ class StandbySchema(msgspec.Struct, frozen=True):
     copied_at: Timestamp | None
     """When a standby made its newest complete copy."""
     switching: bool
-    """Whether a switch has been asked for, and is not complete."""
+    """Whether a takeover has been requested, and is not complete."""
     trouble: str
     """Why the two clusters don't work together; empty if they do."""
     missing: list[str]
@@ -78,7 +78,7 @@ class StandbyRoutes(ContextResource, tag="cluster"):
 
     @route("POST /v1/standby/promote", Permission.ADMIN, errors=[400, 409, 503, 507])
     async def promote(self, request: Request, force: QueryFlag) -> StandbySchema:
-        """Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
+        """Make this cluster schedule, and the other one stand by. Waits up to 25 s for the takeover.
 
         force: Take over even if the other cluster answers but can't be stopped.
         200: This cluster schedules, or is still `switching`."""
@@ -115,7 +115,7 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         return respond(request, build_sync_response(self._mirror, self._own_pairing, sync_request, self._now()))
 
     async def _wait_until_settled(self) -> None:
-        """Wait for the leader. If it takes too long, the response says that the switch is still going on."""
+        """Wait for the leader. If it takes too long, the response says that the takeover is still going on."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(TAKEOVER_TIMEOUT_SECONDS):
                 await self._pairings.wait_until(_is_settled)

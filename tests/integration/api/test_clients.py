@@ -155,7 +155,7 @@ async def test_a_failing_history(node: ApiNode, api: TestClient, monkeypatch: py
     async def broken(*_: Any, **__: Any) -> Any:
         raise HistoryError("gone fishing")
 
-    for name in ("get", "query", "count", "output", "outputs", "stats"):
+    for name in ("get", "query", "count", "read_output", "read_tails", "daily_counts"):
         monkeypatch.setattr(node.history, name, broken)
     execution = f"/v1/jobs/job1/executions/{NOW}-1-{NODE}"
     for path in ("/v1/jobs/job1/executions", "/v1/executions", execution, f"{execution}/output", "/v1/stats"):

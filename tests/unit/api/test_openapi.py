@@ -125,5 +125,5 @@ def test_a_docstring_cannot_describe_what_its_route_lacks(monkeypatch: pytest.Mo
 
 def test_generated_files_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(SCRIPTS)
-    for path, text in run_path(str(SCRIPTS / "shapes.py"))["generated"]().items():
+    for path, text in run_path(str(SCRIPTS / "shapes.py"))["generate_files"]().items():
         assert path.read_text().splitlines() == text.splitlines(), f"{path.name}: run `python .ci/shapes.py`"

@@ -181,13 +181,11 @@ class OidcClient:
         self._keys: KeySet | None = None
         self._keys_fetched_at = -MIN_KEY_FETCH_INTERVAL_SECONDS
 
-    async def sign_in_url(self, attempt: SignInAttempt, redirect_url: str) -> str:
+    async def sign_in_url(self, attempt: SignInAttempt, return_url: str) -> str:
         """Return the URL of the provider's sign-in page. Raises ProviderError."""
         provider = await self._get_metadata()
         scope = " ".join(self.settings.oidc_scopes)
-        client = OAuth2Client(
-            None, self._client_id, scope=scope, redirect_uri=redirect_url, code_challenge_method="S256"
-        )
+        client = OAuth2Client(None, self._client_id, scope=scope, redirect_uri=return_url, code_challenge_method="S256")
         await asyncio.to_thread(self._read_secret)  # An unreadable secret is reported before the user signs in.
         prompt = "consent" if self._wants_offline else None  # OpenID Connect demands this for offline access.
         url, _ = client.create_authorization_url(
@@ -195,10 +193,10 @@ class OidcClient:
         )
         return url
 
-    async def exchange_code(self, code: str, attempt: SignInAttempt, redirect_url: str) -> OidcIdentity:
+    async def exchange_code(self, code: str, attempt: SignInAttempt, return_url: str) -> OidcIdentity:
         """Exchange an authorization code for the verified claims about the user. Raises ProviderError."""
         provider = await self._get_metadata()
-        form = prepare_token_request("authorization_code", "", redirect_url, code=code, code_verifier=attempt.verifier)
+        form = prepare_token_request("authorization_code", "", return_url, code=code, code_verifier=attempt.verifier)
         tokens = await self._request_tokens(provider, form)
         if not tokens.id_token:
             raise ProviderError("the identity provider's answer has no id_token: add openid to oidc-scopes")
@@ -240,12 +238,12 @@ class OidcClient:
             return None
         return await fetch_json(url, dict[str, Any], self._ca_file, {"Authorization": f"Bearer {grant.access_token}"})
 
-    async def sign_out_url(self, id_token: str, redirect_url: str) -> str | None:
+    async def sign_out_url(self, id_token: str, return_url: str) -> str | None:
         """Return the URL of the provider's sign-out page, or None if it has none. Raises ProviderError."""
         provider = await self._get_metadata()
         if not provider.end_session_endpoint:
             return None
-        query = {"id_token_hint": id_token, "client_id": self._client_id, "post_logout_redirect_uri": redirect_url}
+        query = {"id_token_hint": id_token, "client_id": self._client_id, "post_logout_redirect_uri": return_url}
         separator = "&" if "?" in provider.end_session_endpoint else "?"
         return f"{provider.end_session_endpoint}{separator}{urlencode(query)}"
 

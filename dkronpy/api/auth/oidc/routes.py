@@ -16,6 +16,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp.web import Request, Response
 
+from dkronpy.api.auth.oidc import users
 from dkronpy.api.auth.oidc.provider import (
     OidcClient,
     OidcIdentity,
@@ -23,14 +24,6 @@ from dkronpy.api.auth.oidc.provider import (
     ProviderError,
     SignInAttempt,
     parse_groups,
-)
-from dkronpy.api.auth.oidc.users import (
-    SESSION_COOKIE,
-    SignedInUser,
-    base_url,
-    drop_cookie,
-    set_cookie,
-    validate_user_name,
 )
 from dkronpy.api.base.access import author_of, caller
 from dkronpy.api.base.client_address import client_address
@@ -80,7 +73,7 @@ class ProviderSchema(msgspec.Struct, frozen=True):
 
 
 class SignInSchema(msgspec.Struct, frozen=True):
-    """How people can sign in."""
+    """How users can sign in."""
 
     tokens: bool
     """Whether a token is accepted."""
@@ -113,12 +106,12 @@ _LogoutToken = Annotated[str, _LOGOUT_FORM]
 
 @dataclass(eq=False, repr=False)
 class SignInRoutes(ContextResource, tag="access"):
-    _access_of: Callable[[SignedInUser], Access]
+    _access_of: Callable[[users.SignedInUser], Access]
     _cached_provider: OidcClient | None = None
 
     @route("GET /v1/sign-in", Permission.NOTHING)
     async def sign_in_offer(self, request: Request) -> JsonResponse[SignInSchema]:
-        """How people can sign in to the dashboard. Needs no token."""
+        """How users can sign in to the dashboard. Needs no token."""
         settings = self._settings()
         provider = None
         if settings.oidc_issuer:
@@ -134,14 +127,14 @@ class SignInRoutes(ContextResource, tag="access"):
         settings = self._settings()
         state, nonce, verifier = (secrets.token_urlsafe(32) for _ in range(3))
         attempt = SignInAttempt(state, nonce, verifier, page[:MAX_PAGE_CHARS] if page.startswith("#") else "")
-        base = base_url(request, settings)
+        base = users.base_url(request, settings)
         try:
             url = await self._get_provider(settings).sign_in_url(attempt, base + CALLBACK_PATH)
         except ProviderError as error:
             return _error_page(error)
         response = Response(status=302, headers={**_PRIVATE_HEADERS, "Location": url})
         cookie = urlsafe_b64encode(msgspec.json.encode(attempt)).decode()
-        set_cookie(response, base, _ATTEMPT_COOKIE, cookie, SIGN_IN_TIMEOUT_SECONDS)
+        users.set_cookie(response, base, _ATTEMPT_COOKIE, cookie, SIGN_IN_TIMEOUT_SECONDS)
         return response
 
     @_redirecting_route(f"GET {CALLBACK_PATH}", Permission.NOTHING, errors=[404, 503, 507])
@@ -150,7 +143,7 @@ class SignInRoutes(ContextResource, tag="access"):
 
         302: To the dashboard."""
         settings = self._settings()
-        base = base_url(request, settings)
+        base = users.base_url(request, settings)
         try:
             attempt = _read_attempt(request, state)
             if "error" in request.query:
@@ -161,12 +154,12 @@ class SignInRoutes(ContextResource, tag="access"):
         except ProviderError as error:
             return _error_page(error)
         await self._catalog.users.record_sign_in(session, identity.refresh_token)
-        access = self._access_of(SignedInUser(session.name, session.groups))
+        access = self._access_of(users.SignedInUser(session.name, session.groups))
         cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
         page = quote(attempt.page, safe=_SAFE_PAGE_CHARS)
         response = Response(status=302, headers={**_PRIVATE_HEADERS, "Location": f"../../ui/{page}"})
-        drop_cookie(response, base, _ATTEMPT_COOKIE)
-        set_cookie(response, base, SESSION_COOKIE, cookie, settings.session_lifetime // SECOND)
+        users.drop_cookie(response, base, _ATTEMPT_COOKIE)
+        users.set_cookie(response, base, users.SESSION_COOKIE, cookie, settings.session_lifetime // SECOND)
         return response
 
     def _create_session(self, settings: Settings, identity: OidcIdentity, address: str) -> WebSession:
@@ -181,7 +174,7 @@ class SignInRoutes(ContextResource, tag="access"):
             fix = "an operator can change oidc-name-claim, or oidc-scopes"
             raise ProviderError(f"the identity provider doesn't say your name, by {expected}: {fix}")
         try:
-            name = validate_user_name(name)
+            name = users.validate_user_name(name)
         except ValueError as error:
             raise ProviderError(str(error)) from None
         return WebSession(
@@ -203,7 +196,7 @@ class SignInRoutes(ContextResource, tag="access"):
 
         200: Where the browser also ends its session at the identity provider; null if that has no such page."""
         settings = self._settings()
-        base = base_url(request, settings)
+        base = users.base_url(request, settings)
         session = await self._catalog.sessions.end(caller(request).session, by=author_of(request))
         if session is None:
             raise HttpError(409, "this request has no session to end: it has a token, or a proxy signs you in")
@@ -213,7 +206,7 @@ class SignInRoutes(ContextResource, tag="access"):
             log.warning("somebody has signed out here, but maybe not at the identity provider: %s", error)
             url = None
         response = respond(request, SignedOutSchema(url), headers=_PRIVATE_HEADERS)
-        drop_cookie(response, base, SESSION_COOKIE)
+        users.drop_cookie(response, base, users.SESSION_COOKIE)
         return response
 
     @route("POST /v1/sign-in/ended", Permission.NOTHING, errors=[404, 503, 507])

@@ -15,7 +15,7 @@ from urllib.parse import parse_qs
 from aiohttp.web import Request, Response
 
 from dkronpy.api.auth.callers import audit_refusal
-from dkronpy.api.auth.links import ACKNOWLEDGE_LINK_PATH, PAGE_HEADERS
+from dkronpy.api.auth.links import ACKNOWLEDGE_LINK_PATH, PAGE_HEADERS, PAGE_POLICY
 from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.requests import URLENCODED, read_body
@@ -42,10 +42,7 @@ _STYLE: Final = (
     "button{border:0;border-radius:.4rem;background:#1d5fd1;color:#fff;font-weight:600}"
 )
 _STYLE_HASH: Final = base64.b64encode(hashlib.sha256(_STYLE.encode()).digest()).decode()
-_HEADERS: Final = {
-    **PAGE_HEADERS,
-    "Content-Security-Policy": f"{PAGE_HEADERS['Content-Security-Policy']}; style-src 'sha256-{_STYLE_HASH}'",
-}
+_HEADERS: Final = {**PAGE_HEADERS, "Content-Security-Policy": f"{PAGE_POLICY}; style-src 'sha256-{_STYLE_HASH}'"}
 _PAGE_TEMPLATE: Final = """<!doctype html><html lang="en"><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1"><meta name="robots" content="noindex">
 <title>{title}</title><style>{style}</style>

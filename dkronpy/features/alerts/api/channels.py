@@ -52,11 +52,10 @@ def channel_fault(name: str, record: ChannelRecord, channels: ChannelWriter, set
 
 def channel_faults(mirror: Mirror, channels: ChannelWriter, settings: Settings) -> list[str]:
     """Return a message for each channel to which this server can't send, or to which only this server can."""
-    return channels.describe_unshared() + [
-        f"channel {name} can't send: {fault}"
-        for name, stored in sorted(mirror.table(CHANNELS).items())
-        if (fault := channel_fault(name, stored.value, channels, settings))
-    ]
+    records = sorted(mirror.table(CHANNELS).items())
+    faults = {name: channel_fault(name, stored.value, channels, settings) for name, stored in records}
+    messages = [f"channel {name} can't send: {fault}" for name, fault in faults.items() if fault]
+    return channels.describe_unshared() + messages
 
 
 # ---- Channels that no message ever reaches.
@@ -160,7 +159,7 @@ class ChannelRoutes(ContextResource, tag="notifications"):
     async def test_channel(self, request: Request, name: RecordName) -> ChannelDocument:
         """Send a test message at once, even in quiet times.
 
-        200: The message was sent. The answer is the channel.
+        200: The message was sent. The response is the channel.
         502: The message could not be sent. `detail` says why."""
         record = self._require_channel(request, name)
         now = self._now()

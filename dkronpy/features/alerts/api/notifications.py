@@ -62,9 +62,9 @@ class SubjectSchema(msgspec.Struct, frozen=True):
     flapping: bool
     """Whether it is about a job that fails now and then, or has stopped that."""
     instead_of: str
-    """The channel that should have been told, or `owner`, if this default channel is told in its place."""
+    """The channel that should have been notified, or `owner`, if this default channel is notified instead."""
     undelivered: str
-    """Why that channel was not told."""
+    """Why that channel was not notified."""
 
 
 class NotificationSchema(msgspec.Struct, frozen=True):

@@ -30,13 +30,7 @@ from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.owners import build_owner_channel
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
-from dkronpy.features.alerts.state.recipients import (
-    default_channels,
-    find_invalid_channels,
-    job_recipients,
-    resolve_channels,
-    rule_matches,
-)
+from dkronpy.features.alerts.state import recipients as routing
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
@@ -55,7 +49,7 @@ _Chooser = Literal["job", "rule", "default", "receives"]
 
 
 class RecipientSchema(msgspec.Struct, frozen=True):
-    """A channel that is told about a job, or its owner."""
+    """A channel that is notified about a job, or its owner."""
 
     channel: str
     """The name of a channel, or `owner`."""
@@ -109,7 +103,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
     async def preview_recipients(self, request: Request, body: _DraftBody) -> RecipientsSchema:
         """Who would be notified about a job, without creating it.
 
-        body: The fields of a job that decide who is told. Others are ignored.
+        body: The fields of a job that decide who is notified. Others are ignored.
         200: The channels that the server would choose now."""
         draft = {field: body[field] for field in _ROUTING_FIELDS if field in body}
         job = parse_document(Job, {**draft, "name": "preview"})
@@ -126,7 +120,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         channels = {name: scope.redact_channel(record.channel) for name, record in records.items()}
         if draft is not None:
             stored = visibility.jobs.get(draft.name)
-            notified = () if stored is None else job_recipients(stored.value, channels)
+            notified = () if stored is None else routing.job_recipients(stored.value, channels)
             channels = {
                 name: channel
                 for name, channel in channels.items()
@@ -143,7 +137,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 
     def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsSchema:
         channels = known.channels
-        names = job_recipients(job, channels) if job.notify.on else []
+        names = routing.job_recipients(job, channels) if job.notify.on else []
         notified = [self._describe_owner(job) if name == OWNER_CHANNEL else known.recipients[name] for name in names]
         reports = list(self._reports(self._settings(), job))
         summary = _summarize(job, channels, notified, reports)
@@ -161,9 +155,9 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     if job.notify.to is not None:
         return "job"
-    if any(rule_matches(rule, job) for channel in channels.values() for rule in channel.rules):
+    if any(routing.rule_matches(rule, job) for channel in channels.values() for rule in channel.rules):
         return "rule"
-    return "receives" if not default_channels(channels) and job_recipients(job, channels) else "default"
+    return "receives" if not routing.default_channels(channels) and routing.job_recipients(job, channels) else "default"
 
 
 def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[RecipientSchema], reports: list[str]) -> str:
@@ -180,7 +174,7 @@ def _summarize(job: Job, channels: Mapping[str, Channel], receivers: list[Recipi
         parts += (
             f"{_list_receivers(others)}, if nobody takes the failure within {format_span(escalation.after)}"
             for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
-            if (others := resolve_channels(job, escalation.to, channels))
+            if (others := routing.resolve_channels(job, escalation.to, channels))
         )
     if notified:
         parts += _describe_fallbacks(job, channels, [receiver.channel for receiver in receivers if receiver.fault])
@@ -199,8 +193,8 @@ def _describe_threshold(notify: NotifySettings) -> str:
 
 def _describe_fallbacks(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:
     """Say which of the job's receivers can't be notified, and who is notified in their place."""
-    reasons = [*find_invalid_channels(job, job.notify.channels, channels).values()]
-    others = [name for name in default_channels(channels) if name not in faulty]
+    reasons = [*routing.find_invalid_channels(job, job.notify.channels, channels).values()]
+    others = [name for name in routing.default_channels(channels) if name not in faulty]
     if faulty and others:
         reasons.append(f"{_list_receivers(faulty)} can't be reached")
     if reasons:
@@ -221,4 +215,4 @@ def _explain_no_recipients(job: Job, channels: Mapping[str, Channel]) -> Iterato
     elif not names:
         yield "notifications are off for this job"
     else:
-        yield from find_invalid_channels(job, names, channels).values()
+        yield from routing.find_invalid_channels(job, names, channels).values()

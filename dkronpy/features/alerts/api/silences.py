@@ -114,11 +114,8 @@ def describe_silence(id: str, silence: Silence, scope: AlertScope, now: TimeNs) 
 
 def describe_silences(silences: SilenceWriter, scope: AlertScope, now: TimeNs, job: str = "") -> list[SilenceSchema]:
     """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
-    return [
-        describe_silence(id, silence, scope, now)
-        for id, silence in silences.current().items()
-        if scope.sees_silence(silence) and (not job or matches_any_pattern(job, silence.jobs))
-    ]
+    matching = {id: one for id, one in silences.current().items() if not job or matches_any_pattern(job, one.jobs)}
+    return [describe_silence(id, one, scope, now) for id, one in matching.items() if scope.sees_silence(one)]
 
 
 # ---- /v1/silences and /v1/jobs/{job}/acknowledgement.

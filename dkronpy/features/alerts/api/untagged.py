@@ -21,15 +21,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import UntaggedPlacement, UntaggedRequest
 from dkronpy.features.alerts.kinds import GROWTH
-from dkronpy.features.alerts.model.untagged import (
-    ANY_SERVER_TAGS,
-    UNTAGGED_ALARM,
-    SingleNodeJobs,
-    explain_untaggable,
-    find_multiplied_jobs,
-    is_single_node,
-    is_untagged,
-)
+from dkronpy.features.alerts.model import untagged as model
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.storage.catalog.writing import JobNotFoundError
 
@@ -75,7 +67,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
     async def untagged(self, request: Request) -> UntaggedSchema:
         """The jobs without tags, by name. They run more than once when a cluster of one node grows."""
         nodes = nodes_of(self._cluster)
-        jobs = [UntaggedJobSchema(job.name, explain_untaggable(job, nodes)) for job in self._undecided_jobs()]
+        jobs = [UntaggedJobSchema(job.name, model.explain_untaggable(job, nodes)) for job in self._undecided_jobs()]
         return UntaggedSchema([node.name for node in nodes if node.is_alive], jobs)
 
     @route("POST /v1/untagged", Permission.ADMIN, errors=[404, 409, 503, 507])
@@ -92,36 +84,38 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         jobs = self._undecided_jobs()
         if jobs:
             await self._alarms.accept_untagged(max(job.created for job in jobs), by=author_of(request))
-        await self._alarms.end(UNTAGGED_ALARM, "Jobs without tags are meant to run on every node.")
+        await self._alarms.end(model.UNTAGGED_ALARM, "Jobs without tags are meant to run on every node.")
         return UntaggedChoiceSchema([job.name for job in jobs], [], more=False)
 
     def _undecided_jobs(self) -> list[Job]:
         """Return the jobs without tags for which nobody has chosen yet, sorted by name."""
         jobs = (job.value for job in self._context.job_json.jobs())
-        if is_single_node(nodes_of(self._cluster)):
-            return [*filter(is_untagged, jobs)]
+        if model.is_single_node(nodes_of(self._cluster)):
+            return [*filter(model.is_untagged, jobs)]
         growth = self._mirror.get(GROWTH, None)
-        return (SingleNodeJobs() if growth is None else growth.value).find_undecided(jobs)
+        return (model.SingleNodeJobs() if growth is None else growth.value).find_undecided(jobs)
 
     async def _limit_to_one_node(self, named: Sequence[str], author: str) -> UntaggedChoiceSchema:
         """Tag the `named` jobs, or else all undecided jobs, so that each runs on one server."""
         nodes = nodes_of(self._cluster)
         jobs = [self._context.require_job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
-        obstacles = {job.name: explain_untaggable(job, nodes) for job in jobs if is_untagged(job)}
+        obstacles = {job.name: model.explain_untaggable(job, nodes) for job in jobs if model.is_untagged(job)}
         names = [name for name, why in obstacles.items() if not why]
         changed: list[str] = []
         for start in range(0, min(len(names), MAX_CHANGED_JOBS), _MAX_CONCURRENT_WRITES):
             part = names[start : start + _MAX_CONCURRENT_WRITES]
             changed += filter(None, await asyncio.gather(*(self._tag(name, author) for name in part)))
-        if not find_multiplied_jobs(self._undecided_jobs(), nodes):
-            await self._alarms.end(UNTAGGED_ALARM)
+        if not model.find_multiplied_jobs(self._undecided_jobs(), nodes):
+            await self._alarms.end(model.UNTAGGED_ALARM)
         unchanged = [UntaggedJobSchema(name, why) for name, why in obstacles.items() if why]
         return UntaggedChoiceSchema(changed, unchanged, more=len(names) > MAX_CHANGED_JOBS)
 
     async def _tag(self, name: str, author: str) -> str | None:
         """Tag a job unless it has tags by now. Return its name, or None if it has been deleted meanwhile."""
         try:
-            await self._catalog.jobs.change(name, lambda job: replace(job, tags=job.tags or ANY_SERVER_TAGS), by=author)
+            await self._catalog.jobs.change(
+                name, lambda job: replace(job, tags=job.tags or model.ANY_SERVER_TAGS), by=author
+            )
         except JobNotFoundError:
             return None
         return name

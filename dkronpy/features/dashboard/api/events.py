@@ -61,7 +61,7 @@ class EventVariant(NamedTuple):
     hidden: frozenset[str] = frozenset()
     """The other jobs that the JSON of a job leaves out."""
     output: bool = True
-    """Whether the JSON of an execution tells what the run returned."""
+    """Whether the JSON of an execution includes what the run returned."""
     values: bool = True
     """Whether the JSON of an audit event has its old and new values."""
 
@@ -163,6 +163,7 @@ def _join_repeated(request: Request, name: str) -> str:
 
 
 _EVENT_LIST: Final = comma_separated(enum_of(*EVENT_NAMES), partial(parse_choice, EVENT_NAMES), _join_repeated)
+_EventNames = Annotated[frozenset[str], _EVENT_LIST]
 _EventStream = Annotated[StreamResponse, MediaTypes({"text/event-stream": schema_ref("Event")})]
 
 
@@ -192,9 +193,7 @@ class EventRoutes(ContextResource, tag="cluster"):
         self._mirror.subscribe(self._on_change)
 
     @route("GET /v1/events", Permission.VIEW, errors=[503], allow_head=False)
-    async def events(
-        self, request: Request, only: Annotated[frozenset[str], _EVENT_LIST], job: JobNames
-    ) -> _EventStream:
+    async def events(self, request: Request, only: _EventNames, job: JobNames) -> _EventStream:
         """Server-sent events, as they happen and without replay.
 
         `ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name,

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs.execution import Execution, Reason, State
@@ -208,6 +208,9 @@ class LastDayCounter(ContextUser):
         if self._ring[number % _RING_MINUTES].number != number:
             self._ring[number % _RING_MINUTES] = MinuteTally(number)
         return self._ring[number % _RING_MINUTES]
+
+
+LastDayCounters = PerVisibility[LastDayCounter]
 
 
 def _end_time(execution: Execution) -> TimeNs:

@@ -11,19 +11,10 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
+from dkronpy.api.base import schemas
 from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import (
-    Availability,
-    CheckResult,
-    PauseSchema,
-    StateName,
-    Timestamp,
-    describe_pause,
-    seconds_or_null,
-    time_or_null,
-)
 from dkronpy.api.cluster.monitoring import HistoryCheck
 from dkronpy.api.jobs.schedules import NextFires
 from dkronpy.core.model.auth.roles import Permission
@@ -38,7 +29,7 @@ from dkronpy.features.alerts.api.silences import SilenceSchema, describe_silence
 from dkronpy.features.alerts.model.notification import Alarm, alarm_title, node_of_alarm
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.silences import SilenceWriter
-from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounter, MinuteTally
+from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounters, MinuteTally
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
 from dkronpy.features.migration.store.migrations import migrating_jobs
 from dkronpy.storage.catalog.job_names import state_of
@@ -53,19 +44,19 @@ class RunInShortSchema(msgspec.Struct, frozen=True, gc=False):
 
     id: str
     job_name: str
-    state: StateName
+    state: schemas.StateName
     reason: str
     trigger: str
     node_name: str
     attempt: int
-    fire_time: Timestamp | None
-    decided_at: Timestamp | None
-    started_at: Timestamp | None
-    finished_at: Timestamp | None
+    fire_time: schemas.Timestamp | None
+    decided_at: schemas.Timestamp | None
+    started_at: schemas.Timestamp | None
+    finished_at: schemas.Timestamp | None
     exit_code: int | None
     error: str
     """At most its first 500 characters."""
-    check: CheckResult
+    check: schemas.CheckResult
     count: int
     usual_seconds: float | UnsetType | None
     """How long a successful run of the job usually takes. Only in `runs`."""
@@ -77,7 +68,7 @@ class AlarmSchema(msgspec.Struct, frozen=True):
     name: str
     text: str
     """What is wrong and what to do. Callers who see only some jobs get the first sentence."""
-    since: Timestamp
+    since: schemas.Timestamp
     by: str
     """The server that noticed it."""
     node: str
@@ -129,7 +120,7 @@ class DayCountsSchema(msgspec.Struct, frozen=True):
 class MinuteCountsSchema(msgspec.Struct, frozen=True):
     """The number of executions that ended in each of the last 60 minutes."""
 
-    start: Timestamp
+    start: schemas.Timestamp
     success: list[int]
     failed: list[int]
     """Includes the killed ones."""
@@ -144,7 +135,7 @@ class UpcomingFireSchema(msgspec.Struct, frozen=True, gc=False):
     """A job's next fire."""
 
     job: str
-    time: Timestamp
+    time: schemas.Timestamp
 
 
 class OverviewSchema(msgspec.Struct, frozen=True):
@@ -158,8 +149,8 @@ class OverviewSchema(msgspec.Struct, frozen=True):
     leader: str | None
     epoch: int
     backend: str
-    store: Availability
-    history: Availability
+    store: schemas.Availability
+    history: schemas.Availability
     """Whether this server can reach the history. If it can't, jobs still run, and their results are stored later."""
     issues: list[str]
     """What is wrong with this server."""
@@ -169,7 +160,7 @@ class OverviewSchema(msgspec.Struct, frozen=True):
     """The faults that the cluster has now, the oldest first."""
     lag: float
     """How many seconds the oldest fire has been due without being decided."""
-    pause: PauseSchema
+    pause: schemas.PauseSchema
     members: MemberCountsSchema
     jobs: JobCountsSchema
     in_flight: InFlightCountsSchema
@@ -196,10 +187,10 @@ def summarize_run(execution: Execution, usual_seconds: float | UnsetType | None 
         trigger=execution.trigger.value,
         node_name=execution.node,
         attempt=execution.attempt,
-        fire_time=time_or_null(execution.fire),
-        decided_at=time_or_null(execution.decided),
-        started_at=time_or_null(execution.started),
-        finished_at=time_or_null(execution.finished),
+        fire_time=schemas.time_or_null(execution.fire),
+        decided_at=schemas.time_or_null(execution.decided),
+        started_at=schemas.time_or_null(execution.started),
+        finished_at=schemas.time_or_null(execution.finished),
         exit_code=execution.exit_code,
         error=execution.error[:500],
         check=execution.check,
@@ -212,11 +203,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     """Serves the overview. `/v1/events?only=overview` streams the same object."""
 
     def __init__(
-        self,
-        context: ApiContext,
-        last_days: PerVisibility[LastDayCounter],
-        silences: SilenceWriter,
-        outages: OutageLister,
+        self, context: ApiContext, last_days: LastDayCounters, silences: SilenceWriter, outages: OutageLister
     ) -> None:
         super().__init__(context)
         self._last_days = last_days
@@ -265,7 +252,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             warnings=[*filter(scope.may_read, warnings), *self._dependency_warnings(visibility)],
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
-            pause=describe_pause(self._context.shown_pause, standby=self._context.is_standby),
+            pause=schemas.describe_pause(self._context.shown_pause, standby=self._context.is_standby),
             members=MemberCountsSchema(
                 alive=sum(member.is_alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),
@@ -294,7 +281,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         return provisions.warnings({reference: visibility.jobs.keys() & users[reference] for reference in missing})
 
     def _usual_seconds(self, job: str) -> float | None:
-        return seconds_or_null(usual_duration(state_of(self._mirror, job)))
+        return schemas.seconds_or_null(usual_duration(state_of(self._mirror, job)))
 
     def _count_jobs(self, visibility: Visibility) -> JobCountsSchema:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)

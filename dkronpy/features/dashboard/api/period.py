@@ -15,7 +15,7 @@ from aiohttp.web import Request
 from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
-from dkronpy.api.base.access import PerVisibility, Visibility
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.query import FalseByDefault, QueryTime
@@ -31,7 +31,7 @@ from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, Run
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
-from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounter
+from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounters
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, SortKey, by_priority, by_severity
 from dkronpy.features.dashboard.api.overview import RunInShortSchema, summarize_run
 from dkronpy.features.dashboard.api.period_counts import RESULT_STATES, BucketsSchema, Period, PeriodCounter
@@ -265,7 +265,7 @@ class PeriodSchema(msgspec.Struct, frozen=True):
 
 
 class PeriodRoutes(ContextResource, tag="cluster"):
-    def __init__(self, context: ApiContext, last_days: PerVisibility[LastDayCounter], outages: OutageLister) -> None:
+    def __init__(self, context: ApiContext, last_days: LastDayCounters, outages: OutageLister) -> None:
         super().__init__(context)
         self._counter = PeriodCounter(context, last_days)
         self._failures = PeriodFailures(context, outages)
@@ -281,14 +281,14 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         """What happened in a period, and which jobs are still broken.
 
         Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no
-        longer keep all successes of a frequent job; those of the last day are counted nevertheless. An answer may be
+        longer keep all successes of a frequent job; those of the last day are counted nevertheless. A response may be
         five seconds old.
 
         since: Earliest group, as a time. Default: 24 hours before `until`.
         until: Latest group, as a time. Default: the end of this minute.
-        worst_first: Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or
-            silenced it; it fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken
-            for longer."""
+        worst_first: Begin `broken` with the worst job. The first difference decides: it is urgent; it is neither
+            acknowledged nor silenced; it fails or doesn't run, and is not just late or slow; it blocks more jobs; it
+            has been broken for longer."""
         period = self._resolve_period(since, until)
         visibility = self._visibility_of(request)
         order = by_priority if worst_first() else by_severity

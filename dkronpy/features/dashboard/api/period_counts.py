@@ -13,13 +13,13 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.api.base.access import PerVisibility, Visibility
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
-from dkronpy.features.dashboard.api.last_day import LastDayCounter
+from dkronpy.features.dashboard.api.last_day import LastDayCounters
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import ExecutionQuery
 
@@ -76,7 +76,7 @@ class BucketsSchema(msgspec.Struct, frozen=True):
 class PeriodCounter(ContextUser):
     """Counts a period's executions in the history. `count` may raise HistoryError."""
 
-    _last_days: PerVisibility[LastDayCounter]
+    _last_days: LastDayCounters
 
     async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsSchema, bool]:
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""

@@ -23,19 +23,8 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import DurationNs, parse_duration
-from dkronpy.features.migration.api.schemas import (
-    ComparisonDetailsSchema,
-    ComparisonSchema,
-    describe_comparison,
-    describe_details,
-)
-from dkronpy.features.migration.compare.assessment import (
-    DEFAULT_AGREEMENT_NS,
-    NO_COUNTERPART,
-    Assessment,
-    assess,
-    assess_dependent,
-)
+from dkronpy.features.migration.api import schemas
+from dkronpy.features.migration.compare import assessment
 from dkronpy.features.migration.model.comparison import ComparisonRecord
 from dkronpy.features.migration.model.migration import Observation
 from dkronpy.features.migration.store.comparisons import ComparisonStore
@@ -59,7 +48,9 @@ _LIMITS: Final[dict[str, JsonObject | None]] = {
     **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
 _ObservationsBody = Annotated[bytes, InBody(_ObservationsRequest, read_body, required=True, adjust=_LIMITS)]
-_AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=DEFAULT_AGREEMENT_NS)
+_AGREED: Final = InQuery(
+    {**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=assessment.DEFAULT_AGREEMENT_NS
+)
 _AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
 _JobNames = Annotated[QueryTexts, Alias("job")]
 
@@ -69,7 +60,9 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     _comparisons: ComparisonStore
 
     @route("GET /v1/comparisons", Permission.VIEW, errors=[404, 503])
-    async def comparisons(self, request: Request, agreed_for: _AgreedFor, names: _JobNames) -> list[ComparisonSchema]:
+    async def comparisons(
+        self, request: Request, agreed_for: _AgreedFor, names: _JobNames
+    ) -> list[schemas.ComparisonSchema]:
         """How the shadows and the other jobs with a counterpart compare with their old schedulers, the worst first.
 
         job: Only these jobs."""
@@ -79,16 +72,21 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
         assessments, _ = await self._assess(jobs, agreed_for())
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
-        return [describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name]) for job in jobs]
+        return [
+            schemas.describe_comparison(job, get_migration(self._mirror, job.name), assessments[job.name])
+            for job in jobs
+        ]
 
     @route("GET /v1/jobs/{job}/comparison", Permission.VIEW, errors=[503])
-    async def get_comparison(self, request: Request, name: JobName, agreed_for: _AgreedFor) -> ComparisonDetailsSchema:
+    async def get_comparison(
+        self, request: Request, name: JobName, agreed_for: _AgreedFor
+    ) -> schemas.ComparisonDetailsSchema:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
         job = self._require_compared(request, name)
         assessments, records = await self._assess([job], agreed_for())
         output = self._visibility_of(request).allows(Permission.OUTPUT, job.name)
         migration = get_migration(self._mirror, job.name)
-        return describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
+        return schemas.describe_details(job, migration, assessments[job.name], records.get(job.name), output=output)
 
     @route("POST /v1/comparisons", Permission.EDIT, errors=[404, 503, 507])
     async def add_observations(self, request: Request, body: _ObservationsBody) -> None:
@@ -130,19 +128,19 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
 
     async def _assess(
         self, jobs: list[Job], agreed_for: DurationNs
-    ) -> tuple[dict[str, Assessment], Mapping[str, ComparisonRecord]]:
+    ) -> tuple[dict[str, assessment.Assessment], Mapping[str, ComparisonRecord]]:
         """Return each job's assessment, and the records behind it. A dependent job is assessed by its root jobs."""
         roots = {job.name: self._find_roots(job) for job in jobs}
         all_roots = {root.name: root for some in roots.values() for root in some}
         records = await self._comparisons.read_records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
         now = self._now()
-        assessments = dict.fromkeys(all_roots, NO_COUNTERPART)
+        assessments = dict.fromkeys(all_roots, assessment.NO_COUNTERPART)
         for name, job in all_roots.items():
             if (migration := get_migration(self._mirror, name)) is not None:
-                assessments[name] = assess(job, migration, records.get(name), agreed_for, now)
+                assessments[name] = assessment.assess(job, migration, records.get(name), agreed_for, now)
         for job in jobs:
             if job.parents:
-                assessments[job.name] = assess_dependent(assessments[root.name] for root in roots[job.name])
+                assessments[job.name] = assessment.assess_dependent(assessments[root.name] for root in roots[job.name])
         return assessments, records
 
     def _find_roots(self, job: Job) -> list[Job]:

@@ -78,9 +78,9 @@ class CrontabRoutes(ContextResource, tag="jobs"):
 
         text: Up to 1,000 lines of up to 4,000 characters.
         system: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the
-            answer is 400.
+            status is 400.
         cron: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't, it
-            is `vixie`, and the answer may have a `cron_question`.
+            is `vixie`, and the response may have a `cron_question`.
         user: Who runs the commands if the lines name no users. By default, the agent's user.
         timezone: The time zone of lines without `CRON_TZ`. By default, the cluster's.
         tags: Without tags, the jobs run on every node.

@@ -55,7 +55,7 @@ class MoveSchema(msgspec.Struct, frozen=True):
     scheduler: OldScheduler
     side: MigrationSide
     by_hand: bool
-    """Whether the cutover waits for a person."""
+    """Whether the cutover waits for a user."""
     fires_wait_since: Timestamp | None
     """Since when its fires have been waiting for the end of the cutover."""
     waiting: str

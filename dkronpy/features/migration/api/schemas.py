@@ -14,14 +14,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.api.cutovers import MigrationSide, MoveSchema, describe_migration, side_of
 from dkronpy.features.migration.compare.assessment import Assessment, ComparisonStatus, sum_counts
 from dkronpy.features.migration.compare.messages import describe_mismatch
-from dkronpy.features.migration.model.comparison import (
-    ComparisonCounts,
-    ComparisonRecord,
-    MachineComparison,
-    Mismatch,
-    MismatchCause,
-    MismatchKind,
-)
+from dkronpy.features.migration.model import comparison
 from dkronpy.features.migration.model.migration import Migration, OldScheduler
 
 
@@ -68,9 +61,9 @@ class MismatchSchema(msgspec.Struct, frozen=True):
 
     at: Timestamp
     """The time of the fire here, or of a run that only the old scheduler had."""
-    kind: Annotated[str, one_of(*MismatchKind)]
+    kind: Annotated[str, one_of(*comparison.MismatchKind)]
     """`earlier` and `later` say when the old scheduler ran it."""
-    cause: Annotated[str, one_of(*MismatchCause)]
+    cause: Annotated[str, one_of(*comparison.MismatchCause)]
     """The likely cause."""
     node: str
     """The machine, if each has a scheduler of its own."""
@@ -168,7 +161,12 @@ def describe_comparison(job: Job, migration: Migration | None, assessment: Asses
 
 
 def describe_details(
-    job: Job, migration: Migration | None, assessment: Assessment, record: ComparisonRecord | None, *, output: bool
+    job: Job,
+    migration: Migration | None,
+    assessment: Assessment,
+    record: comparison.ComparisonRecord | None,
+    *,
+    output: bool,
 ) -> ComparisonDetailsSchema:
     """Return a comparison with its details. `output` says whether the caller may see the job's output."""
     pair = record.outputs if record is not None and output else None
@@ -181,17 +179,17 @@ def describe_details(
     )
 
 
-def _describe_counts(tally: ComparisonCounts) -> ComparisonCountsSchema:
+def _describe_counts(tally: comparison.ComparisonCounts) -> ComparisonCountsSchema:
     return ComparisonCountsSchema(**msgspec.structs.asdict(tally))
 
 
-def _describe_mismatch(mismatch: Mismatch) -> MismatchSchema:
+def _describe_mismatch(mismatch: comparison.Mismatch) -> MismatchSchema:
     offset = seconds_or_null(mismatch.offset or None)
     message = describe_mismatch(mismatch)
     return MismatchSchema(format_rfc3339(mismatch.at), mismatch.kind, mismatch.cause, mismatch.node, offset, message)
 
 
-def _describe_machine(node: str, machine: MachineComparison, cutover_time: TimeNs) -> ComparedMachineSchema:
+def _describe_machine(node: str, machine: comparison.MachineComparison, cutover_time: TimeNs) -> ComparedMachineSchema:
     least, most = machine.delays or (None, None)
     return ComparedMachineSchema(
         node=node,

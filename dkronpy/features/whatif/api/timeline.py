@@ -32,16 +32,7 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Name, SpecError, Time
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs
-from dkronpy.features.whatif.api.timeline_schemas import (
-    ComingOverlapsSchema,
-    TimelineBarSchema,
-    TimelinePageSchema,
-    TimelinePreviewSchema,
-    TimelineRowSchema,
-    describe_bar,
-    describe_overlaps,
-    describe_periods,
-)
+from dkronpy.features.whatif.api import timeline_schemas as schemas
 from dkronpy.features.whatif.timeline.bars import lay_out_bars, merge_periods
 from dkronpy.features.whatif.timeline.overlaps import find_future_overlaps, find_overlap_periods
 from dkronpy.features.whatif.timeline.rescheduling import reschedule
@@ -114,7 +105,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/timeline", Permission.VIEW, documented=(*_COMMON_PARAMETERS, "by", "cells", "offset", "limit"))
     async def timeline(
         self, request: Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
-    ) -> JsonResponse[TimelinePageSchema]:
+    ) -> JsonResponse[schemas.TimelinePageSchema]:
         """Past runs and fires to come as bars, in rows by job, node or concurrency group.
 
         Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
@@ -132,7 +123,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         names = sorted(name for name in tracks if only in ("", name))
         page = [tracks[name] for name in names[query.offset : query.offset + query.limit]]
         forecast = await run_sliced(snapshot.forecast(page, axis.start, axis.end, axis.cell))
-        rows: list[TimelineRowSchema] = []
+        rows: list[schemas.TimelineRowSchema] = []
         budget = MAX_RUNS_PER_RESPONSE
         for index, track in enumerate(page):
             # Each row gets an equal share of the remaining budget, so one frequent job can't use it all.
@@ -142,14 +133,14 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             budget -= min(len(runs), most)
             rows.append(await run_sliced(_build_row(snapshot, track, axis, runs, known_from, forecast)))
         start, end, now = map(format_rfc3339, (axis.start, axis.end, snapshot.now))
-        response = respond(request, TimelinePageSchema(kind, start, end, now, len(names), rows))
+        response = respond(request, schemas.TimelinePageSchema(kind, start, end, now, len(names), rows))
         response.enable_compression()
         return response
 
     @route("GET /v1/timeline/overlaps", Permission.VIEW, documented=_COMMON_PARAMETERS)
     async def coming_overlaps(
         self, request: Request, period: _AxisQuery, kind: Deferred[_RowKind], filters: Deferred[_RowFilters]
-    ) -> ComingOverlapsSchema:
+    ) -> schemas.ComingOverlapsSchema:
         """Where jobs will overlap if they take their usual time.
 
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
@@ -161,7 +152,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
     @route("POST /v1/timeline/preview", Permission.VIEW, errors=[404])
     async def preview_timeline(
         self, request: Request, body: _ReschedulingBody, period: _AxisQuery
-    ) -> TimelinePreviewSchema:
+    ) -> schemas.TimelinePreviewSchema:
         """Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
 
         body: Either `fire` and `to`, or `schedule`.
@@ -176,7 +167,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         forecast = await self._row_slicer.run(after.forecast([track], axis.start, axis.end, axis.cell))
         current = old.to_document()
         proposed = job.to_document()
-        return TimelinePreviewSchema(
+        return schemas.TimelinePreviewSchema(
             changes={key: proposed[key] for key in ("schedule", "schedules") if proposed[key] != current[key]},
             description=describe_schedule(job),
             bars=await self._row_slicer.run(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
@@ -233,11 +224,11 @@ class TimelineRoutes(ContextResource, tag="schedules"):
 
     async def _find_overlaps(
         self, snapshot: TimelineBuilder, names: Collection[str], axis: TimeAxis
-    ) -> ComingOverlapsSchema:
+    ) -> schemas.ComingOverlapsSchema:
         start = max(axis.start, snapshot.now)
         end = min(max(axis.end, start + MIN_OVERLAP_SEARCH_NS), END_OF_SCHEDULES_NS)
         search = find_future_overlaps(snapshot, [*self._mirror.in_flight()], names, start, end)
-        return describe_overlaps(snapshot, start, end, *await self._overlap_slicer.run(search))
+        return schemas.describe_overlaps(snapshot, start, end, *await self._overlap_slicer.run(search))
 
 
 # ---- Requests.
@@ -281,19 +272,19 @@ def _build_row(
     runs: Sequence[Execution],
     known_from: TimeNs | None,
     forecast: FireForecast,
-) -> IncrementalWork[TimelineRowSchema]:
+) -> IncrementalWork[schemas.TimelineRowSchema]:
     intervals = (yield from snapshot.past_intervals(track, runs)) + (yield from forecast.intervals_on(track))
     intervals = [each for each in intervals if each.end >= axis.start and each.start < axis.end]
     intervals.sort(key=attrgetter("start"))
     overlaps = yield from find_overlap_periods(track, intervals, snapshot.jobs)
     job = snapshot.jobs[track.name] if track.kind is TrackKind.JOB else None
-    return TimelineRowSchema(
+    return schemas.TimelineRowSchema(
         name=track.name,
         note="" if job is None else _describe_schedule(job),
         usual_seconds=None if job is None else seconds_or_null(snapshot.expected_duration(job.name) or None),
         places=track.slots,
         bars=(yield from _build_bars(snapshot, intervals, axis)),
-        overlaps=describe_periods(merge_periods(((one.cause.start, one.end) for one in overlaps), axis.cell)),
+        overlaps=schemas.describe_periods(merge_periods(((one.cause.start, one.end) for one in overlaps), axis.cell)),
         known_from=time_or_null(known_from),
         known_until=time_or_null(forecast.known_until(track)),
     )
@@ -301,10 +292,10 @@ def _build_row(
 
 def _build_bars(
     snapshot: TimelineBuilder, intervals: Iterable[RunInterval], axis: TimeAxis
-) -> IncrementalWork[list[TimelineBarSchema]]:
-    bars: list[TimelineBarSchema] = []
+) -> IncrementalWork[list[schemas.TimelineBarSchema]]:
+    bars: list[schemas.TimelineBarSchema] = []
     for bar in (yield from lay_out_bars(intervals, axis.cell)):
-        bars.append(describe_bar(bar, snapshot))
+        bars.append(schemas.describe_bar(bar, snapshot))
         yield
     return bars
 

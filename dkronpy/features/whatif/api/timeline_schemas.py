@@ -84,7 +84,7 @@ class TimelinePageSchema(msgspec.Struct, frozen=True, rename={"start": "from"}):
 
 
 class ComingOverlapSchema(msgspec.Struct, frozen=True):
-    """Jobs that will overlap if they take their usual time: a `job` with itself, more runs than a `group` has places,
+    """Jobs that will overlap if they take their usual time: a `job` with itself, more runs than a `group` has slots,
     or jobs that are sure to share a `node` for a minute or more."""
 
     kind: Kind
@@ -102,7 +102,7 @@ class ComingOverlapSchema(msgspec.Struct, frozen=True):
     concurrency: Concurrency
     """What that job does if it overlaps with itself."""
     free_at: Timestamp
-    """When that fire would find a place."""
+    """When that fire would find a free slot."""
 
 
 class ComingOverlapsSchema(msgspec.Struct, frozen=True, rename={"start": "from"}):

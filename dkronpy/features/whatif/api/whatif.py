@@ -135,9 +135,7 @@ def describe_busiest(end: TimeNs, before: Sequence[BusyMinute], after: Sequence[
     return BusiestSchema(format_rfc3339(end), describe(before), describe(after))
 
 
-def _describe_jobs(
-    before: Scenario, after: Scenario, jobs: list[ChangedRuns]
-) -> IncrementalWork[list[WhatIfJobSchema]]:
+def _build_rows(before: Scenario, after: Scenario, jobs: list[ChangedRuns]) -> IncrementalWork[list[WhatIfJobSchema]]:
     items: list[WhatIfJobSchema] = []
     for name, runs_before, runs_after, effects in jobs:
         old, new = (readable_schedule(job) if (job := each.jobs.get(name)) else None for each in (before, after))
@@ -169,7 +167,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
     async def what_if(self, request: Request, body: _WhatIfBody) -> WhatIfSchema:
         """Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
 
-        All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
+        All changes apply together. The result only concerns jobs that the caller may see. Unknown fields are rejected.
 
         jobs: New jobs and new versions.
         calendars: New calendars and new versions, by name. As in `PUT /v1/calendars/{calendar}`.
@@ -190,7 +188,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         if spec.busiest and any(not _TIMING_EFFECTS.isdisjoint(job.effects.counts) for job in jobs):
             counting = forecast.find_busiest_minutes(spec.busiest, _make_time_limit(request, OTHER_JOBS_SECONDS))
             busiest = describe_busiest(*await self._slicer.run(counting))
-        rows = await self._slicer.run(_describe_jobs(before, after, jobs))
+        rows = await self._slicer.run(_build_rows(before, after, jobs))
         return WhatIfSchema(
             start=format_rfc3339(start),
             to=format_rfc3339(forecast.end),
@@ -209,13 +207,10 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
             return members
         jobs = (stored.value for stored in self._visibility_of(request).jobs.values())
         choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) for job in jobs}
-        used = [
-            member
-            for tags, executor, su in choices
-            for member in expected_members(dict(tags), members)
-            if not member.refusal(executor, {"su": su})
-        ]
-        names = {member.name for member in (*seen, *used)}
+        names = {member.name for member in seen}
+        for tags, executor, su in choices:
+            matching = expected_members(dict(tags), members)
+            names.update(member.name for member in matching if not member.refusal(executor, {"su": su}))
         return [member for member in members if member.name in names]
 
     async def _build_scenarios(self, request: Request, spec: WhatIfRequest) -> tuple[Scenario, Scenario]:

@@ -19,13 +19,13 @@ import msgspec
 
 Schema = dict[str, Any]
 
-PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean"}
-RENAMED = {"AuditEvent": "Act"}
+JSON_TYPE_NAMES = {str: "string", int: "integer", float: "number", bool: "boolean"}
+PUBLISHED_NAMES = {"AuditEvent": "Act"}
 """Schemas that were published under another name than their struct has."""
 
 
 @functools.cache
-def descriptions(declaration: type) -> dict[str, str]:
+def field_docstrings(declaration: type) -> dict[str, str]:
     """Return the docstrings of the fields of a class and its bases, or of the members of an enumeration."""
     texts: dict[str, str] = {}
     for base in reversed(declaration.__mro__):
@@ -47,23 +47,23 @@ def reference(name: str) -> Schema:
     return {"$ref": f"#/components/schemas/{name}"}
 
 
-def schema_name(shape: type) -> str:
-    name = shape.__name__.removesuffix("Schema")
-    return RENAMED.get(name, name)
+def schema_name(struct: type) -> str:
+    name = struct.__name__.removesuffix("Schema")
+    return PUBLISHED_NAMES.get(name, name)
 
 
-def declared_shapes() -> dict[str, type]:
+def find_response_structs() -> dict[str, type]:
     """Return the API's structs whose names end in `Schema`, by the names of their schemas."""
-    shapes: dict[str, type] = {}
+    structs: dict[str, type] = {}
     import_module("dkronpy.agent.features")  # it loads the routes of dkronpy.api and of dkronpy.features
     for module in [module for name, module in sys.modules.items() if name.startswith("dkronpy.")]:
-        for name, shape in inspect.getmembers(module, inspect.isclass):
-            if name.endswith("Schema") and shapes.setdefault(schema_name(shape), shape) is not shape:
-                raise ValueError(f"two answers are named {name}: rename the one in {shape.__module__}")
-    return shapes
+        for name, struct in inspect.getmembers(module, inspect.isclass):
+            if name.endswith("Schema") and structs.setdefault(schema_name(struct), struct) is not struct:
+                raise ValueError(f"two responses are named {name}: rename the one in {struct.__module__}")
+    return structs
 
 
-class AnswerSchemas:
+class ResponseSchemas:
     """Describes types, and collects in `named` the schemas to which it refers."""
 
     def __init__(self) -> None:
@@ -71,18 +71,20 @@ class AnswerSchemas:
 
     def add(self, names: Iterable[str]) -> None:
         """Collect the schemas with these names, as far as structs declare them."""
-        shapes = declared_shapes()
+        structs = find_response_structs()
         for name in names:
-            if name in shapes:
-                self.describe(shapes[name])
+            if name in structs:
+                self.describe(structs[name])
 
-    def of_object(self, shape: type) -> Schema:
+    def describe_object(self, struct: type) -> Schema:
         """Return the schema of a struct or a typed dictionary."""
-        texts = descriptions(shape)
-        keys = {} if is_typeddict(shape) else {field.name: field.encode_name for field in msgspec.structs.fields(shape)}
+        texts = field_docstrings(struct)
+        keys = (
+            {} if is_typeddict(struct) else {field.name: field.encode_name for field in msgspec.structs.fields(struct)}
+        )
         required: list[str] = []
         properties: Schema = {}
-        for name, annotation in get_type_hints(shape, include_extras=True).items():
+        for name, annotation in get_type_hints(struct, include_extras=True).items():
             if name.startswith("__"):
                 continue
             key = keys.get(name, name)
@@ -90,7 +92,7 @@ class AnswerSchemas:
             if msgspec.UnsetType not in options:
                 required.append(key)
             properties[key] = _add_description(self._describe_union(options), texts.get(name))
-        about = {"description": " ".join(shape.__doc__.split())} if shape.__doc__ else {}
+        about = {"description": " ".join(struct.__doc__.split())} if struct.__doc__ else {}
         return {"type": "object", **about, **({"required": required} if required else {}), "properties": properties}
 
     def describe(self, annotation: Any) -> Schema:
@@ -131,11 +133,12 @@ class AnswerSchemas:
                 schema |= deepcopy(note.extra_json_schema or {})
             return name, schema
         if isinstance(annotation, msgspec.StructMeta):
-            return schema_name(annotation), self.of_object(annotation)
+            return schema_name(annotation), self.describe_object(annotation)
         return None, self._unnamed_schema(annotation)
 
     def _unnamed_schema(self, annotation: Any) -> Schema:
-        origin, arguments = get_origin(annotation), get_args(annotation)
+        origin = get_origin(annotation)
+        arguments = get_args(annotation)
         if origin in (Union, UnionType):
             return self._describe_union(arguments)
         if origin in (list, tuple, Sequence):
@@ -148,13 +151,13 @@ class AnswerSchemas:
             return {}
         if issubclass(annotation, Enum):
             return {"type": "string", "enum": [member.value for member in annotation]}
-        return {"type": PLAIN[annotation]}
+        return {"type": JSON_TYPE_NAMES[annotation]}
 
     def _describe_entries(self, keys: Any, values: Any) -> Schema:
         """Describe what a dictionary has. Its keys are any texts, or some members of an enumeration."""
         if keys is str:
             return {} if values is Any else {"additionalProperties": self.describe(values)}
-        texts = descriptions(keys)
+        texts = field_docstrings(keys)
         return {"properties": {key.value: _add_description(self.describe(values), texts.get(key.name)) for key in keys}}
 
 
