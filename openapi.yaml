@@ -934,7 +934,7 @@ paths:
               type: object
               required: [fault]
               properties:
-                fault: {$ref: '#/components/schemas/DrillFault'}
+                fault: {$ref: '#/components/schemas/model.DrillFault'}
                 duration: {type: string, nullable: true, description: 'How long a freeze lasts, from 1s to 30s. Default: 10s.'}
                 node: {type: string, nullable: true, description: The server that must be the leader.}
                 dry_run: {type: boolean, nullable: true, description: Only say what would happen.}
@@ -5988,8 +5988,8 @@ components:
           maxItems: 20
           nullable: true
           description: More schedules. The job fires when any of them does.
-        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same time, between zero and this duration,
-            that is derived from the job''s name. In whole seconds.'}
+        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same number of seconds, up to this duration.
+            It is derived from the job''s name.'}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6013,7 +6013,8 @@ components:
         owner: {type: string, maxLength: 1000, nullable: true}
         owner_email: {type: string, maxLength: 1000, nullable: true}
         disabled: {type: boolean, nullable: true}
-        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and tells nobody.'}
+        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and notifies
+            nobody.'}
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
@@ -6038,8 +6039,8 @@ components:
               nullable: true
               default: same
           nullable: true
-        parent_job: {type: string, maxLength: 1000, nullable: true, description: Runs the job after each success of this one. This is Dkron's
-            way to name a single parent; `depends_on` can name several.}
+        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of this one, as in Dkron.
+            `depends_on` can name several parents.'}
         depends_on:
           type: object
           required: [parents]
@@ -6114,7 +6115,7 @@ components:
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
           maxItems: 10
           nullable: true
-          description: Each run holds a place in one of these groups while it is in flight. It waits until one of them has a free place.
+          description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Among runs that wait for the same concurrency
             group, those with the highest priority go first.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
@@ -6141,8 +6142,8 @@ components:
           nullable: true
           description: How much of the job's history is kept.
         notify: {$ref: '#/components/schemas/NotifyFields'}
-        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. If the
-            job runs elsewhere: how late it may report.'}
+        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
+            external job: how late it may report.'}
         expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before that counts as a failure. 0s:
             far longer than earlier runs.'}
         parameters:
@@ -6169,8 +6170,8 @@ components:
           nullable: true
           description: Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If the
             job also runs without triggers, each needs a default.
-        notes: {type: string, maxLength: 20000, nullable: true, description: 'What people should know about the job, such as what to do
-            when it fails. In Markdown.'}
+        notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
+            it fails. In Markdown.'}
     JobDefinition:
       type: object
       required: [name, executor]
@@ -6186,8 +6187,8 @@ components:
           maxItems: 20
           nullable: true
           description: More schedules. The job fires when any of them does.
-        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same time, between zero and this duration,
-            that is derived from the job''s name. In whole seconds.'}
+        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same number of seconds, up to this duration.
+            It is derived from the job''s name.'}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6211,7 +6212,8 @@ components:
         owner: {type: string, maxLength: 1000, nullable: true}
         owner_email: {type: string, maxLength: 1000, nullable: true}
         disabled: {type: boolean, nullable: true}
-        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and tells nobody.'}
+        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and notifies
+            nobody.'}
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
@@ -6236,8 +6238,8 @@ components:
               nullable: true
               default: same
           nullable: true
-        parent_job: {type: string, maxLength: 1000, nullable: true, description: Runs the job after each success of this one. This is Dkron's
-            way to name a single parent; `depends_on` can name several.}
+        parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of this one, as in Dkron.
+            `depends_on` can name several parents.'}
         depends_on:
           type: object
           required: [parents]
@@ -6312,7 +6314,7 @@ components:
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
           maxItems: 10
           nullable: true
-          description: Each run holds a place in one of these groups while it is in flight. It waits until one of them has a free place.
+          description: Each run holds a slot in one of these groups while it is in flight, and waits until one has a free slot.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Among runs that wait for the same concurrency
             group, those with the highest priority go first.'}
         wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
@@ -6339,8 +6341,8 @@ components:
           nullable: true
           description: How much of the job's history is kept.
         notify: {$ref: '#/components/schemas/NotifyFields'}
-        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. If the
-            job runs elsewhere: how late it may report.'}
+        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
+            external job: how late it may report.'}
         expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before that counts as a failure. 0s:
             far longer than earlier runs.'}
         parameters:
@@ -6367,8 +6369,8 @@ components:
           nullable: true
           description: Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If the
             job also runs without triggers, each needs a default.
-        notes: {type: string, maxLength: 20000, nullable: true, description: 'What people should know about the job, such as what to do
-            when it fails. In Markdown.'}
+        notes: {type: string, maxLength: 20000, nullable: true, description: 'What users should know about the job, such as what to do when
+            it fails. In Markdown.'}
       example:
         name: job1
         schedule: '@every 10s'
@@ -6601,17 +6603,17 @@ components:
           nullable: true
           default: [failure, recovery]
         every: {type: string, nullable: true, default: 1d, description: 'How often to remind that the job still fails. 0s: never.'}
-        after: {type: string, maxLength: 1000, nullable: true, description: 'How many runs in a row must fail before somebody is told, such
-            as 3, or for how long the job must be broken, such as 20m. Empty: the first failure is told.'}
+        after: {type: string, maxLength: 1000, nullable: true, description: 'How many runs in a row must fail before a notification is sent,
+            such as 3, or for how long the job must be broken, such as 20m. Empty: the first failure is reported.'}
         level:
           type: string
           enum: [normal, urgent, null]
           nullable: true
           default: normal
-          description: '`urgent` wakes people: neither quiet times nor limits hold its messages back.'
+          description: '`urgent` may wake users: neither quiet hours nor rate limits hold its messages back.'
         escalate: {$ref: '#/components/schemas/EscalationFields'}
       nullable: true
-      description: Who is told about the job, and of what.
+      description: Who is notified about the job, and of which events.
     EscalationFields:
       type: object
       properties:
@@ -6623,7 +6625,7 @@ components:
           nullable: true
           description: Names of channels, or `owner`.
       nullable: true
-      description: Who is told next if nobody takes a failure.
+      description: Who is notified next if nobody acknowledges a failure.
     DockerOptions:
       type: object
       description: Runs a container on the node, by Docker or Podman.
@@ -7231,7 +7233,7 @@ components:
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: Groups of the identity provider whose members have this role. `user:NAME` stands for one person, `*` for everybody.
+          description: Groups of the identity provider whose members have this role. `user:NAME` is one user, `*` everybody.
     Role:
       type: object
       description: What the holders of a role may do, and with which jobs.
@@ -8031,7 +8033,7 @@ components:
       description: What a drill does.
       required: [fault, node, pid, at, duration, supervisor, others, probe, no_probe]
       properties:
-        fault: {$ref: '#/components/schemas/DrillFault'}
+        fault: {$ref: '#/components/schemas/model.DrillFault'}
         node: {type: string, description: The leader.}
         pid: {type: integer, description: The process of its agent.}
         at: {type: string, format: date-time}
@@ -8043,9 +8045,6 @@ components:
           description: The servers that can take over.
         probe: {type: string, description: The temporary job that fires every second. Delete it to end the drill.}
         no_probe: {type: string, description: 'Why that job can''t run, so that only the other jobs are judged; else empty.'}
-    DrillFault:
-      type: string
-      enum: [kill, freeze]
     DrillFinding:
       type: object
       description: Fires of one job that had the same problem.
@@ -8061,7 +8060,7 @@ components:
       required: [fault, node, at, passed, leader, leader_changes, takeover_seconds, back_seconds, pid, silence_seconds, jobs, fires, witnessed,
         late, skipped, missed, twice, lost]
       properties:
-        fault: {$ref: '#/components/schemas/DrillFault'}
+        fault: {$ref: '#/components/schemas/model.DrillFault'}
         node: {type: string}
         at: {type: string, format: date-time}
         passed: {type: boolean, description: 'Whether nothing was missed or run twice, and the server is back.'}
@@ -9798,4 +9797,7 @@ components:
       properties:
         least: {type: number}
         most: {type: number}
+    model.DrillFault:
+      type: string
+      enum: [kill, freeze]
     # to here.
