@@ -69,8 +69,7 @@ class RoleRoutes(ContextResource, tag="access"):
         201: The new role."""
         if data.get("name") not in (None, name):
             raise invalid("name", f"must be {name!r}, as in the path")
-        if name in BUILT_IN_ROLES:
-            raise _built_in_error(name)
+        _reject_built_in(name)
         # Ignoring a misspelt condition would widen the role.
         if unknown := find_unknown_fields(Role, data, _READ_ONLY_FIELDS):
             raise SpecError(unknown)
@@ -83,8 +82,7 @@ class RoleRoutes(ContextResource, tag="access"):
     @route("DELETE /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507])
     async def delete_role(self, request: Request, name: RecordName) -> RoleDocument:
         """Delete a role that no token has. Returns the role as it was."""
-        if name in BUILT_IN_ROLES:
-            raise _built_in_error(name)
+        _reject_built_in(name)
         role = await self._catalog.roles.delete(name, by=author_of(request))
         if role is None:
             raise _no_role(name)
@@ -100,8 +98,9 @@ def _no_role(name: str) -> HttpError:
     return HttpError(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
 
 
-def _built_in_error(name: str) -> HttpError:
-    return HttpError(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
+def _reject_built_in(name: str) -> None:
+    if name in BUILT_IN_ROLES:
+        raise HttpError(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
 
 
 # ---- Tokens that administrators create (the token file is separate), sessions, and users who leave.

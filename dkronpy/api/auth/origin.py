@@ -58,7 +58,7 @@ class OriginGuard:
     """Accepts or rejects requests by their Host and Origin headers, and implements CORS."""
 
     def __init__(self, settings: Settings) -> None:
-        self._settings = settings
+        self.settings = settings
         self.own_hosts: dict[str, bool] = {}
         """Caches for each Host header whether it means this node."""
         self._machine_lookup: asyncio.Task[frozenset[str]] | None = None
@@ -66,7 +66,7 @@ class OriginGuard:
     async def find_rejection(self, request: Request) -> HttpError | None:
         """Return the error with which to reject the request, or None to accept it. Pings (reports of external runs) are
         always accepted: other sites can't guess their paths, and their senders may use any name for this server."""
-        settings = self._settings
+        settings = self.settings
         headers = request.headers
         host = headers.get("Host", "")  # browsers always send one
         if host and not self.own_hosts.get(host):
@@ -87,7 +87,7 @@ class OriginGuard:
 
     def is_cors_origin(self, origin: str | None) -> bool:
         """Whether `--cors-origin` allows pages of this origin to use the API."""
-        allowed = self._settings.cors_origin
+        allowed = self.settings.cors_origin
         return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
 
     def cors_headers(self, request: Request) -> Mapping[str, str]:

@@ -147,7 +147,7 @@ class JobJsonCache:
         """Return a JSON array of the jobs. With a `visibility`, it only names other jobs that are visible."""
         bodies: list[bytes] = []
         async for stored in cooperatively(jobs):
-            hidden = frozenset[str]() if visibility is None else visibility.hidden_relatives(stored.value.name)
+            hidden: Set[str] = frozenset() if visibility is None else visibility.hidden_relatives(stored.value.name)
             bodies.append(self.body(stored, hidden))
         return b"[" + b",".join(bodies) + b"]"
 

@@ -122,7 +122,7 @@ def _parse_time(text: str) -> TimeNs:
 
 def _limit_jobs(names: list[str]) -> list[str]:
     if len(names) > MAX_JOBS_IN_QUERY:
-        raise ValueError(f"at most {MAX_JOBS_IN_QUERY} jobs are allowed in one request")
+        raise ValueError(f"at most {MAX_JOBS_IN_QUERY} jobs are allowed in one request: send several requests")
     return names
 
 

@@ -169,9 +169,8 @@ class ClusterRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/members", Permission.SIGN_IN)
     async def members(self, request: Request) -> responses.CountedList[MemberSchema]:
         """All known nodes."""
-        return responses.respond_counted(
-            request, [self._describe(member) for member in self._context.scope(request).members]
-        )
+        members = self._context.scope(request).members
+        return responses.respond_counted(request, [self._describe(member) for member in members])
 
     @route("GET /v1/raft/peers", Permission.SIGN_IN)
     async def peers(self, request: Request) -> list[PeerSchema]:
@@ -198,9 +197,8 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         409: The node is not running, or does not answer."""
         own = member.name == self._settings().node_name
         if not (own or (member.is_alive and "rpc_addr" in member.tags)):
-            raise responses.HttpError(
-                409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove"
-            )
+            fix = "if it is gone, use dkron cluster remove"
+            raise responses.HttpError(409, f"{member.name} is not a running node: {fix}")
         try:
             await (self._cluster.leave() if own else self._cluster.dismiss(member))
         except ConnectionError as error:
@@ -296,9 +294,8 @@ class KeyringRoutes(ContextResource, tag="cluster"):
     def _require_keyring(self) -> ClusterKeyring:
         keyring = self._cluster.keyring()
         if keyring is None:
-            raise responses.HttpError(
-                409, "gossip is not encrypted in this cluster: start every node with the same --encrypt"
-            )
+            fix = "start every node with the same --encrypt"
+            raise responses.HttpError(409, f"gossip is not encrypted in this cluster: {fix}")
         return keyring
 
     def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportSchema:

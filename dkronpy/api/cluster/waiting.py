@@ -19,13 +19,17 @@ from dkronpy.core.model.auth.roles import Permission
 
 def waiting_app(reason: Callable[[], str], services: Services) -> web.Application:
     """Return the application that serves the port until the real API takes over."""
+    guard = OriginGuard(services.settings())
     callers = Authenticator(services)
 
     async def may_show_store(request: web.Request) -> bool:
         """Return whether the store lacks a quorum and the caller may see it. Only the token file is known yet."""
+        nonlocal guard
+        if guard.settings is not services.settings():
+            guard = OriginGuard(services.settings())
         if (describe_store(services).tolerates or 0) >= 0:
             return False
-        if request.method != "GET" or await OriginGuard(services.settings()).find_rejection(request) is not None:
+        if request.method != "GET" or await guard.find_rejection(request) is not None:
             return False
         try:
             return callers.authenticate(request).access.allows(Permission.VIEW_ALL)

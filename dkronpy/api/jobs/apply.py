@@ -254,9 +254,8 @@ async def validate_jobs(
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= validation.MAX_ERRORS:
-            raise SpecError(
-                [*errors[: validation.MAX_ERRORS], ("", f"these are the first {validation.MAX_ERRORS} problems")]
-            )
+            del errors[validation.MAX_ERRORS :]
+            raise SpecError([*errors, ("", f"these are the first {len(errors)} problems")])
     jobs = {name: each.job for name, each in checked.items()}
     try:
         parts = validation.order_in_batches(

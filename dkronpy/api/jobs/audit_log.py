@@ -17,14 +17,7 @@ from dkronpy.api.base.query import Alias, QueryBoolean, QueryText, QueryTime, ch
 from dkronpy.api.base.responses import JsonResponse, no_job, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
-from dkronpy.core.model.auth.audit import (
-    JOB_OBJECT_KINDS,
-    MAX_DETAIL_CHARS,
-    AuditAction,
-    AuditEvent,
-    ObjectKind,
-    changed_fields,
-)
+from dkronpy.core.model.auth import audit
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.values.differences import MASK, Concealed, FieldValues, conceal_values, diff_for_audit, flatten_fields
@@ -40,9 +33,9 @@ _MAX_READS_PER_PAGE: Final = 10
 """Limits the work for a caller who may see only a few of the audit events."""
 _CURSOR: Final = matching_text("[0-9]{20}-[0-9a-f]{6}", "must be the X-Next-Cursor of an answer, unchanged")
 _VALUE_PERMISSIONS: Final[dict[str, Permission]] = {
-    ObjectKind.TOKEN: Permission.ADMIN,
-    ObjectKind.SESSION: Permission.ADMIN,
-    ObjectKind.SECRET: Permission.EDIT,
+    audit.ObjectKind.TOKEN: Permission.ADMIN,
+    audit.ObjectKind.SESSION: Permission.ADMIN,
+    audit.ObjectKind.SECRET: Permission.EDIT,
 }
 """The further permission that a caller needs to see the old and new values in events about these objects."""
 
@@ -61,8 +54,8 @@ class AuditEventSchema(msgspec.Struct, frozen=True, gc=False):
     at: Timestamp
     by: str
     """A token's name, `api` without tokens, a node or one of its directories, or a link. Empty if unknown."""
-    action: Annotated[str, one_of(*AuditAction, title="Action")]
-    kind: Annotated[str, one_of(*ObjectKind, title="ObjectKind")]
+    action: Annotated[str, one_of(*audit.AuditAction, title="Action")]
+    kind: Annotated[str, one_of(*audit.ObjectKind, title="ObjectKind")]
     name: str
     """Runs, links, pings, backfills and the silences of one job have the name of their job. Other silences, the
     scheduling, the settings and the keyring have none."""
@@ -108,8 +101,8 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
     """The `X-Next-Cursor` of the page before."""
     by: QueryText
     """Only by this user or node."""
-    action: Annotated[str, choice([*map(str, AuditAction)], schema_ref("Action"))]
-    kind: Annotated[str, choice([*map(str, ObjectKind)], schema_ref("ObjectKind"))]
+    action: Annotated[str, choice([*map(str, audit.AuditAction)], schema_ref("Action"))]
+    kind: Annotated[str, choice([*map(str, audit.ObjectKind)], schema_ref("ObjectKind"))]
     name: QueryText
     """Only about objects with this name. Runs, links, pings and backfills have that of their job."""
     origin: Annotated[QueryText, Alias("from")]
@@ -184,12 +177,14 @@ async def read_audit_events(context: ApiContext, query: AuditQuery, limit: int) 
     return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
 
 
-def sees_event(visibility: Visibility, event: AuditEvent) -> bool:
+def sees_event(visibility: Visibility, event: audit.AuditEvent) -> bool:
     """Whether a caller may see an audit event. Events about shared objects are only for callers who see all jobs."""
-    return visibility.unlimited or (event.kind in JOB_OBJECT_KINDS and event.name != "" and visibility.sees(event.name))
+    return visibility.unlimited or (
+        event.kind in audit.JOB_OBJECT_KINDS and event.name != "" and visibility.sees(event.name)
+    )
 
 
-def sees_values(visibility: Visibility, event: AuditEvent) -> bool:
+def sees_values(visibility: Visibility, event: audit.AuditEvent) -> bool:
     """Whether a caller who sees an audit event may also see its old and new values."""
     return event.kind not in _VALUE_PERMISSIONS or visibility.access.allows(_VALUE_PERMISSIONS[event.kind], event.name)
 
@@ -199,7 +194,7 @@ def first_id_at(at: TimeNs) -> str:
     return f"{min(max(at, 0), 10**20 - 1):020d}"
 
 
-def describe_audit_event(id: str, event: AuditEvent, *, values: bool = True) -> AuditEventSchema:
+def describe_audit_event(id: str, event: audit.AuditEvent, *, values: bool = True) -> AuditEventSchema:
     return AuditEventSchema(
         id=id,
         at=format_rfc3339(event.at),
@@ -248,20 +243,20 @@ def describe_edits(edits: Sequence[Edit]) -> list[ChangeSchema]:
 # ---- The old and new values in events about jobs. They come from the job's stored versions (its edits).
 
 _WRITE_ACTIONS: Final = {
-    AuditAction.CREATED,
-    AuditAction.CHANGED,
-    AuditAction.ENABLED,
-    AuditAction.DISABLED,
-    AuditAction.RESTORED,
-    AuditAction.DELETED,
+    audit.AuditAction.CREATED,
+    audit.AuditAction.CHANGED,
+    audit.AuditAction.ENABLED,
+    audit.AuditAction.DISABLED,
+    audit.AuditAction.RESTORED,
+    audit.AuditAction.DELETED,
 }
 
 
-def is_job_write(event: AuditEvent) -> bool:
-    return event.kind == ObjectKind.JOB and event.action in _WRITE_ACTIONS
+def is_job_write(event: audit.AuditEvent) -> bool:
+    return event.kind == audit.ObjectKind.JOB and event.action in _WRITE_ACTIONS
 
 
-def with_job_values(event: AuditEvent, edits: Sequence[Edit]) -> AuditEvent:
+def with_job_values(event: audit.AuditEvent, edits: Sequence[Edit]) -> audit.AuditEvent:
     """Add the changed values to an event about a job's write, if the job's `edits` (oldest first) still have them."""
     index = bisect_right(edits, event.version or event.at, key=lambda edit: edit.since) - 1
     if index < 0:
@@ -277,13 +272,13 @@ def with_job_values(event: AuditEvent, edits: Sequence[Edit]) -> AuditEvent:
     return msgspec.structs.replace(event, changes=changes, cut=cut)
 
 
-def _belongs_to_edit(event: AuditEvent, old: Job | None, edit: Edit) -> bool:
+def _belongs_to_edit(event: audit.AuditEvent, old: Job | None, edit: Edit) -> bool:
     """Whether an audit event was recorded together with this edit. Events of release 0.2.0 name no version."""
-    if (edit.job is None) != (event.action == AuditAction.DELETED):
+    if (edit.job is None) != (event.action == audit.AuditAction.DELETED):
         return False
     if event.version:
         return event.version == edit.since
-    fields = ", ".join(changed_fields(old, edit.job))[:MAX_DETAIL_CHARS]
+    fields = ", ".join(audit.changed_fields(old, edit.job))[: audit.MAX_DETAIL_CHARS]
     return event.by == edit.by and event.at - edit.since < SECOND and event.detail in ("", fields)
 
 

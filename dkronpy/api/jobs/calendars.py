@@ -31,6 +31,7 @@ _READ_ONLY_FIELDS: Final = frozenset(("name", "holiday_days", "events", "warning
 CalendarDocument = Annotated[JsonObject, named_schema("Calendar")]
 ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
 _CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
+_DeferredCount = Deferred[FireCount]
 
 
 class ExcludedTimeSchema(msgspec.Struct, frozen=True):
@@ -80,9 +81,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         return calendar_document(name, self._require_calendar(name))
 
     @route("GET /v1/calendars/{calendar}/times", Permission.SIGN_IN)
-    async def calendar_times(
-        self, request: Request, name: RecordName, count: Deferred[FireCount]
-    ) -> ExcludedTimesSchema:
+    async def calendar_times(self, request: Request, name: RecordName, count: _DeferredCount) -> ExcludedTimesSchema:
         """The times of the coming year that a calendar excludes. Adjacent times are joined."""
         calendar = self._require_calendar(name)
         return await self._list_times(count(), lambda _: calendar)

@@ -12,19 +12,10 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp.web import Request
 
+from dkronpy.api.base import query
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import STRING, HttpHeader, JobDocument, array_of, enum_of
 from dkronpy.api.base.parameters import Deferred
-from dkronpy.api.base.query import (
-    InQuery,
-    QueryEntries,
-    QueryText,
-    SwitchBoolean,
-    choice,
-    get_repeated,
-    integer,
-    with_default,
-)
 from dkronpy.api.base.responses import JsonResponse, invalid, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Permission
@@ -76,30 +67,30 @@ _Test = Callable[[Job], bool]
 class JobFilters(msgspec.Struct):
     """The query parameters that select jobs."""
 
-    q: QueryText
+    q: query.QueryText
     """Part of the name or of the display name."""
-    search: QueryText
+    search: query.QueryText
     """Words that must all be in the name, display name, command or URL, owner, tags or metadata, in any case."""
-    status: Annotated[str, choice(_STATUSES, enum_of("", *_STATUSES))]
-    disabled: SwitchBoolean
-    shadow: SwitchBoolean
-    counterpart: SwitchBoolean
+    status: Annotated[str, query.choice(_STATUSES, enum_of("", *_STATUSES))]
+    disabled: query.SwitchBoolean
+    shadow: query.SwitchBoolean
+    counterpart: query.SwitchBoolean
     """Jobs that have a counterpart in their old scheduler; or all others."""
-    outage: SwitchBoolean
+    outage: query.SwitchBoolean
     """Jobs that have failed, or did not run, and have not worked since; or all others."""
-    flapping: SwitchBoolean
+    flapping: query.SwitchBoolean
     """Jobs that keep failing and recovering, or all others."""
-    running: SwitchBoolean
+    running: query.SwitchBoolean
     """Jobs with a run in progress, or all others."""
-    waiting: SwitchBoolean
+    waiting: query.SwitchBoolean
     """Jobs with a run that waits for its turn or for a node, or all others."""
-    owner: QueryText
-    group: QueryText
+    owner: query.QueryText
+    group: query.QueryText
     """A concurrency group of the job."""
-    calendar: QueryText
+    calendar: query.QueryText
     """A calendar that the job names."""
-    tags: QueryEntries
-    metadata: QueryEntries
+    tags: query.QueryEntries
+    metadata: query.QueryEntries
 
     def select(self, request: Request, context: ApiContext) -> list[Versioned[Job]]:
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
@@ -154,10 +145,10 @@ def _jobs_with_execution(mirror: Mirror, *, waiting: bool) -> set[str]:
 # ---- GET /v1/folders and GET /v1/search.
 
 MAX_RESULTS: Final = 100
-_ResultLimit = Annotated[int, with_default(integer(1, MAX_RESULTS), 10)]
-_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "integer"})
+_ResultLimit = Annotated[int, query.with_default(query.integer(1, MAX_RESULTS), 10)]
+_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "query.integer"})
 _SearchResults = Annotated[JsonResponse[list[JobDocument]], _MATCH_COUNT]
-_Groupings = Annotated[Sequence[str], InQuery(array_of(STRING, minItems=1), get=get_repeated)]
+_Groupings = Annotated[Sequence[str], query.InQuery(array_of(STRING, minItems=1), get=query.get_repeated)]
 
 
 class FolderSchema(msgspec.Struct, frozen=True, gc=False):

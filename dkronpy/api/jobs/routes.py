@@ -11,7 +11,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp.web import Request, Response
 
-from dkronpy.api.base import requests
+from dkronpy.api.base import requests, responses
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
 from dkronpy.api.base.context import CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
@@ -19,15 +19,6 @@ from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER, cooperatively
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
 from dkronpy.api.base.query import Alias, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
-from dkronpy.api.base.responses import (
-    CountedList,
-    FieldErrors,
-    FieldErrorSchema,
-    JsonResponse,
-    encode,
-    invalid,
-    respond_bytes,
-)
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import JOB_FIELDS, describe_run
 from dkronpy.api.jobs.folders import JobFilters, folders_by
@@ -53,6 +44,7 @@ _RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 """Clients may send the fields of a response back without a warning."""
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
 _STATE_SORTS: Final = ("status", "success_count", "error_count", "last_success", "last_error")
+_Warnings = responses.FieldErrors
 _SORTS: Final = ("id", "name", *_DEFINITION_SORTS, *_STATE_SORTS, "next")
 
 _BODY_DOC: Final = Doc(
@@ -96,13 +88,17 @@ class JobRoutes(ContextResource, tag="jobs"):
         return self._respond(request, written, status=201 if replayed.created else status)
 
     @route("GET /v1/jobs/{job}", Permission.VIEW)
-    async def get_job(self, request: Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
+    async def get_job(
+        self, request: Request, stored: ExistingJob
+    ) -> Annotated[responses.JsonResponse[JobDocument], ETAG]:
         """A job."""
         body = self._context.job_body(request, stored)
-        return respond_bytes(request, body, headers={"ETag": requests.etag(stored.revision)})
+        return responses.respond_bytes(request, body, headers={"ETag": requests.etag(stored.revision)})
 
     @route("GET /v1/jobs", Permission.VIEW)
-    async def list_jobs(self, request: Request, read_query: Deferred[_JobListQuery]) -> CountedList[JobDocument]:
+    async def list_jobs(
+        self, request: Request, read_query: Deferred[_JobListQuery]
+    ) -> responses.CountedList[JobDocument]:
         """All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
 
         by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
@@ -112,20 +108,20 @@ class JobRoutes(ContextResource, tag="jobs"):
         # The unfiltered list is cached as a whole.
         if "?" not in request.raw_path:
             headers = {"X-Total-Count": str(len(visibility.jobs))}
-            return respond_bytes(request, await self._context.job_json.all(visibility), headers=headers)
+            return responses.respond_bytes(request, await self._context.job_json.all(visibility), headers=headers)
         query = read_query()
         jobs = query.select(request, self._context)
         if query.by is not None or query.folder is not None:
             folders = folders_by(query.by or "", visibility.jobs)
             jobs = [stored for stored in jobs if (query.folder or "") in (folders(stored.value) or ("",))]
         body = await self._context.job_json.array(await self._sort_and_slice(jobs, query.page()), visibility)
-        return respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
+        return responses.respond_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
     async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
-        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
+        Values that Dkron takes although they are responses.invalid, such as null for an option, are ignored or amended, and named
         in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
@@ -159,7 +155,7 @@ class JobRoutes(ContextResource, tag="jobs"):
     async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _StoredJob:
         _check_same_name(data, name)
         expect = requests.expected_revision(request, self._context.require_job(name).revision)
-        amended = Notes()
+        amended: Notes = []
 
         def change(old: Job) -> Job:
             job, amended[:] = self._validate(request, self._context.scope(request), apply_job_patch(old, data), old)
@@ -169,7 +165,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
 
     @_edit_route("DELETE /v1/jobs/{job}", errors=[409, 503, 507])
-    async def delete_job(self, request: Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
+    async def delete_job(self, request: Request, name: JobName, take: TakeFlag) -> responses.JsonResponse[JobDocument]:
         """Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted.
         Returns the deleted job."""
         stored = self._context.require_job(name)
@@ -177,7 +173,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         expect = requests.expected_revision(request, stored.revision)
         sees = self._visibility_of(request).sees
         await self._catalog.jobs.delete(name, by=author_of(request), expect=expect, take=take, can_see=sees)
-        return respond_bytes(request, body)
+        return responses.respond_bytes(request, body)
 
     @_edit_route("POST /v1/jobs/{job}/toggle", replay=_replay_write)
     async def toggle_job(self, request: Request, name: JobName) -> _StoredJob:
@@ -214,11 +210,9 @@ class JobRoutes(ContextResource, tag="jobs"):
         warnings = find_unknown_fields(TriggerSpec, data)
         return self._respond_run(request, self._mirror.jobs.get(name, stored), group, warnings)
 
-    def _respond_run(
-        self, request: Request, stored: Versioned[Job], group: int, warnings: FieldErrors = ()
-    ) -> Response:
-        body = _extend_job_json(self._context.job_body(request, stored), group, warnings)
-        return respond_bytes(request, body, headers={"Location": request.path})
+    def _respond_run(self, request: Request, job: Versioned[Job], group: int, warnings: _Warnings = ()) -> Response:
+        body = _extend_job_json(self._context.job_body(request, job), group, warnings)
+        return responses.respond_bytes(request, body, headers={"Location": request.path})
 
     def _replayed_job(self, request: Request, replayed: IdempotentRequest) -> Versioned[Job]:
         """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
@@ -279,7 +273,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             parents=lambda job: parent_errors(self._mirror, job, self._visibility_of(request).sees_parent),
             members=self._cluster.members,
         )
-        notes = Notes()
+        notes: Notes = []
         try:
             job = validate(data)
         except SpecError:
@@ -291,7 +285,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         raise_refusals(scope.refusals(old, job))
         return job, notes
 
-    def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: FieldErrors = ()) -> Response:
+    def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
         warnings = [*warnings, *refusal_warnings(self._services)(stored.value)]
@@ -299,7 +293,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         name = stored.value.name
         location = f"/v1/jobs/{name if name.isascii() else quote(name)}"
         headers = {"Location": location, "ETag": requests.etag(stored.revision)}
-        return respond_bytes(request, body, status=status, headers=headers)
+        return responses.respond_bytes(request, body, status=status, headers=headers)
 
     async def _sort_and_slice(self, jobs: list[Versioned[Job]], page: _JobPage) -> list[Versioned[Job]]:
         """Return the requested page of `jobs`, which are sorted by name."""
@@ -319,12 +313,15 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
-def _extend_job_json(body: bytes, group: int | None, warnings: FieldErrors) -> bytes:
+def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:
     """Add the triggered run and the warnings, if there are any, to a job's cached JSON without decoding it."""
     if group is not None:
-        body = b'%b,"run":%b}' % (body[:-1], encode(describe_run(group)))
+        body = b'%b,"run":%b}' % (body[:-1], responses.encode(describe_run(group)))
     if warnings:
-        body = b'%b,"warnings":%b}' % (body[:-1], encode([FieldErrorSchema(*each) for each in warnings]))
+        body = b'%b,"warnings":%b}' % (
+            body[:-1],
+            responses.encode([responses.FieldErrorSchema(*each) for each in warnings]),
+        )
     return body
 
 
@@ -344,4 +341,4 @@ def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Note
 
 def _check_same_name(data: dict[str, Any], name: str) -> None:
     if data.get("name") is not None and name_in(data) != name:
-        raise invalid("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one")
+        raise responses.invalid("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one")

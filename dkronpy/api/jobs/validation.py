@@ -78,7 +78,7 @@ def validate_job(
     only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
     a backup or import, whatever Dkron could store is accepted, even if its runs will fail, but no unknown executor."""
     tolerant = dkron_notes is not None
-    amendments = list[tuple[str, str]]()
+    amendments: list[tuple[str, str]] = []
     if (restoring or tolerant) and isinstance(data, dict):
         data, amendments = amend_dkron_job(lowercase_keys(data), stored=restoring)
     if isinstance(data, dict) and find_marker_fields(data):
@@ -195,16 +195,17 @@ def _reset_field(job: Job, field: str) -> Job:
 def find_warnings(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
     warnings = [*find_schedule_mistakes(job), *find_plaintext_secrets(job)]
-    nowhere = "has the count 0, which selects no node, so the job never runs: write a count from 1, or set disabled"
-    warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if has_zero_count(tag)]
+    for key, tag in job.tags.items():
+        if has_zero_count(tag):
+            fix = "write a count from 1, or set disabled"
+            warnings.append((f"tags.{key}", f"has the count 0, which selects no node, so the job never runs: {fix}"))
     config = job.executor_config
     if problems := executors.config_warnings(job.executor, config):
         return [*warnings, *problems]
     allowed = environment.OPTIONS_WITH_SECRETS.get(job.executor, config)
-    misplaced = [
-        option for option, text in config.items() if option not in allowed and environment.find_secret_names(text)
-    ]
-    warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]
+    for option, text in config.items():
+        if option not in allowed and environment.find_secret_names(text):
+            warnings.append((f"executor_config.{option}", f"can't have secrets: use them in {' or '.join(allowed)}"))
     if (executor := executors.find_executor(job.executor)) is None:
         return warnings
     types = option_types(executor)

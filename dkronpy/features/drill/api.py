@@ -43,14 +43,14 @@ DEFAULT_FREEZE_NS: Final = 10 * SECOND
 MAX_FREEZE_NS: Final = 30 * SECOND
 """The watchdog of systemd and the probes of Kubernetes restart an agent that has hung for a minute."""
 _FIELDS: Final[dict[str, JsonObject]] = {
-    "fault": schema_ref("model.DrillFault"),
+    "fault": schema_ref("DrillFault"),
     "duration": NULLABLE_STRING,
     "node": NULLABLE_STRING,
     "dry_run": {"type": "boolean", "nullable": True},
 }
 _MAX_LOST_EXECUTIONS: Final = 10_000
 
-_Fault = Annotated[model.DrillFault, msgspec.Meta(title="model.DrillFault")]
+_Fault = Annotated[model.DrillFault, msgspec.Meta(title="DrillFault")]
 _DrillBody = Annotated[JsonObject, InBody(object_of("fault", **_FIELDS), required=True, strict=True)]
 
 

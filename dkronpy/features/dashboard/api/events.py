@@ -275,14 +275,11 @@ class EventRoutes(ContextResource, tag="cluster"):
                 if variant is None:
                     continue
                 if variant not in encoded:
-                    encoded[variant] = self._encode_event(name, change, variant)
+                    body = self._json.body(change, variant)
+                    encoded[variant] = None if body is None else encode_event(name, body, str(self._mirror.revision))
                 if (event := encoded[variant]) is not None:
                     for stream in streams:
                         stream.put(event)
-
-    def _encode_event(self, name: str, change: RecordChange, variant: EventVariant) -> bytes | None:
-        body = self._json.body(change, variant)
-        return None if body is None else encode_event(name, body, str(self._mirror.revision))
 
 
 def _log_failure(sending: asyncio.Task[None]) -> None:

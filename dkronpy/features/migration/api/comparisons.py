@@ -48,9 +48,8 @@ _LIMITS: Final[dict[str, JsonObject | None]] = {
     **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
 _ObservationsBody = Annotated[bytes, InBody(_ObservationsRequest, read_body, required=True, adjust=_LIMITS)]
-_AGREED: Final = InQuery(
-    {**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=assessment.DEFAULT_AGREEMENT_NS
-)
+_parse_span: Final = partial(parse_duration, years=True)
+_AGREED: Final = InQuery({**STRING, "default": "7d"}, _parse_span, missing=assessment.DEFAULT_AGREEMENT_NS)
 _AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
 _JobNames = Annotated[QueryTexts, Alias("job")]
 
