@@ -934,7 +934,7 @@ paths:
               type: object
               required: [fault]
               properties:
-                fault: {$ref: '#/components/schemas/model.DrillFault'}
+                fault: {$ref: '#/components/schemas/DrillFault'}
                 duration: {type: string, nullable: true, description: 'How long a freeze lasts, from 1s to 30s. Default: 10s.'}
                 node: {type: string, nullable: true, description: The server that must be the leader.}
                 dry_run: {type: boolean, nullable: true, description: Only say what would happen.}
@@ -1658,8 +1658,8 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Create or replace a job. A replaced job keeps its counters and dependents.
-      description: Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in
-        `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
+      description: Values that Dkron takes although they are responses.invalid, such as null for an option, are ignored or amended, and
+        named in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
       parameters:
       - name: take
         description: Take the object over if a directory on the servers defines it.
@@ -4702,7 +4702,7 @@ paths:
           headers:
             X-Total-Count:
               description: How many jobs have the words.
-              schema: {type: integer}
+              schema: {type: query.integer}
           content:
             application/json:
               schema:
@@ -8033,7 +8033,7 @@ components:
       description: What a drill does.
       required: [fault, node, pid, at, duration, supervisor, others, probe, no_probe]
       properties:
-        fault: {$ref: '#/components/schemas/model.DrillFault'}
+        fault: {$ref: '#/components/schemas/DrillFault'}
         node: {type: string, description: The leader.}
         pid: {type: integer, description: The process of its agent.}
         at: {type: string, format: date-time}
@@ -8045,6 +8045,9 @@ components:
           description: The servers that can take over.
         probe: {type: string, description: The temporary job that fires every second. Delete it to end the drill.}
         no_probe: {type: string, description: 'Why that job can''t run, so that only the other jobs are judged; else empty.'}
+    DrillFault:
+      type: string
+      enum: [kill, freeze]
     DrillFinding:
       type: object
       description: Fires of one job that had the same problem.
@@ -8060,7 +8063,7 @@ components:
       required: [fault, node, at, passed, leader, leader_changes, takeover_seconds, back_seconds, pid, silence_seconds, jobs, fires, witnessed,
         late, skipped, missed, twice, lost]
       properties:
-        fault: {$ref: '#/components/schemas/model.DrillFault'}
+        fault: {$ref: '#/components/schemas/DrillFault'}
         node: {type: string}
         at: {type: string, format: date-time}
         passed: {type: boolean, description: 'Whether nothing was missed or run twice, and the server is back.'}
@@ -9797,7 +9800,4 @@ components:
       properties:
         least: {type: number}
         most: {type: number}
-    model.DrillFault:
-      type: string
-      enum: [kill, freeze]
     # to here.
