@@ -1658,8 +1658,8 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Create or replace a job. A replaced job keeps its counters and dependents.
-      description: Values that Dkron takes although they are responses.invalid, such as null for an option, are ignored or amended, and
-        named in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
+      description: Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in
+        `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
       parameters:
       - name: take
         description: Take the object over if a directory on the servers defines it.
@@ -4702,7 +4702,7 @@ paths:
           headers:
             X-Total-Count:
               description: How many jobs have the words.
-              schema: {type: query.integer}
+              schema: {type: integer}
           content:
             application/json:
               schema:

@@ -146,7 +146,7 @@ def _jobs_with_execution(mirror: Mirror, *, waiting: bool) -> set[str]:
 
 MAX_RESULTS: Final = 100
 _ResultLimit = Annotated[int, query.with_default(query.integer(1, MAX_RESULTS), 10)]
-_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "query.integer"})
+_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "integer"})
 _SearchResults = Annotated[JsonResponse[list[JobDocument]], _MATCH_COUNT]
 _Groupings = Annotated[Sequence[str], query.InQuery(array_of(STRING, minItems=1), get=query.get_repeated)]
 

@@ -121,7 +121,7 @@ class JobRoutes(ContextResource, tag="jobs"):
     async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
-        Values that Dkron takes although they are responses.invalid, such as null for an option, are ignored or amended, and named
+        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
         in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
         return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
