@@ -283,7 +283,7 @@ class ConsulLog:
     async def _wait_for_change(self, number: int, index: int) -> list[KvPair]:
         """Return a segment's keys once one of them is newer than `index`, or after `BLOCKING_QUERY_SECONDS` seconds.
         Raises StoreUnavailableError."""
-        path = f"{kv_path(_segment_prefix(number))}?recurse&consistent&index={index}&wait={BLOCKING_QUERY_SECONDS * 1000:.0f}ms"
+        path = f"kv/{_segment_prefix(number)}?recurse&consistent&index={index}&wait={BLOCKING_QUERY_SECONDS:g}s"
         try:
             response = await self.endpoints.blocking_get(path, BLOCKING_QUERY_SECONDS * 1.1)
         except ConsulCallError as error:

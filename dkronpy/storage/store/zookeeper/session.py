@@ -123,8 +123,8 @@ class ZooKeeperSession:
         for number, result in enumerate(results):
             if isinstance(result, exceptions.QuotaExceededError):
                 raise StoreFullError(
-                    f"ZooKeeper's quota for {ROOT_PATH} is used up: raise it in zkCli.sh with 'setquota -B BYTES {ROOT_PATH}' or "
-                    f"'setquota -N NODES {ROOT_PATH}'. Even deleting jobs needs room"
+                    f"ZooKeeper's quota for {ROOT_PATH} is used up: raise it in zkCli.sh with 'setquota -B BYTES "
+                    f"{ROOT_PATH}' or 'setquota -N NODES {ROOT_PATH}'. Even deleting jobs needs room"
                 )
             if isinstance(result, exceptions.NoAuthError):
                 raise _translate_error(result)

@@ -17,12 +17,12 @@ from tests.support.virtual_time import run
 class Table:
     """Accepts every transaction, once it `answers`."""
 
-    place = "a table"
+    address = "a table"
 
     def __init__(self) -> None:
         self.answers = asyncio.Event()
 
-    async def newest(self) -> int:
+    async def read_revision(self) -> int:
         await self.answers.wait()
         return 0
 
@@ -58,18 +58,18 @@ async def test_a_task_that_never_began_is_replaced() -> None:
 class SlowTable:
     """Carries out a transaction `seconds` after it was sent, unless another has moved the head by then."""
 
-    place = "a table"
+    address = "a table"
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._head = 0
         self._tokens: dict[int, str] = {}
 
-    async def newest(self) -> int:
+    async def read_revision(self) -> int:
         await asyncio.sleep(0.01)
         return self._head
 
-    async def wrote(self, attempt: TransactionAttempt) -> bool:
+    async def was_written(self, attempt: TransactionAttempt) -> bool:
         return self._tokens[attempt.number] == attempt.token
 
     async def transact(self, attempt: TransactionAttempt) -> None:
